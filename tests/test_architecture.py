@@ -366,6 +366,16 @@ def test_a_vanishing_error_is_told_from_a_handled_one(source, vanishes):
     assert bool(_vanishing_errors(ast.parse(source))) is vanishes
 
 
+def test_no_module_takes_an_unreadable_path_for_a_missing_one_by_accident():
+    hiding = re.compile(r"\.(?:exists|is_dir|is_file|is_symlink)\(\)")
+    checked = [module for module in MODULES if not _where(module).startswith("testing/")]
+    found = {_where(module) for module in checked if hiding.search(module.read_text("utf-8"))}
+    # The first two look at capsa's own installation. The third asks a `DirEntry`, which raises.
+    assert found == {"installation.py", "frontends/http/assets.py", "platform/machine/drives.py"}, (
+        "use path_exists and its siblings in capsa.platform.status: the methods of Path answer False after any error"
+    )
+
+
 def test_no_task_of_capsa_can_start_eagerly():
     plain = re.compile(r"asyncio\.(?:TaskGroup|create_task|ensure_future)\b|loop(?:\(\))?\.create_task\(")
     found = {_where(module) for module in MODULES if plain.search(module.read_text("utf-8"))}

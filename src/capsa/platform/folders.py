@@ -12,6 +12,7 @@ from pathlib import Path, PurePath
 from typing import Final, TypeAlias
 
 from capsa.platform.files import open_folder
+from capsa.platform.status import is_directory
 
 if sys.platform == "win32":
     from capsa.platform.windows import folders as windows
@@ -123,7 +124,7 @@ def path_in(name: str, *, folder: int, folder_path: Path) -> str:
 
     On Linux, the path goes through the descriptor, so a symbolic link cannot redirect it.
     """
-    is_direct = sys.platform == "linux" and _DESCRIPTORS.is_dir()
+    is_direct = sys.platform == "linux" and is_directory(_DESCRIPTORS)
     return f"{_DESCRIPTORS}/{folder}/{name}" if is_direct else str(folder_path / name)
 
 

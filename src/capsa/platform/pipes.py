@@ -11,6 +11,8 @@ from contextlib import suppress
 from pathlib import Path, PureWindowsPath
 from typing import Final
 
+from capsa.platform.status import is_symbolic_link
+
 TEXT_SHELLS: Final = ("powershell", "powershell_ise")
 """The names of the Windows programs that re-encode the data in their pipes, in lower case and without `.exe`."""
 STDIN_PATH: Final = None if sys.platform == "win32" else "/dev/stdin"
@@ -98,7 +100,7 @@ def descriptor_of(path: str) -> int | None:
         path = os.path.normpath(Path(path).absolute())
         if match := _DESCRIPTOR.fullmatch(path):
             return int(match[1])
-        if not Path(path).is_symlink():
+        if not is_symbolic_link(path):
             return None
         path = str(Path(path).parent / Path(path).readlink())
     return None

@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, TypeAlias
 
+from capsa.platform.status import is_directory, is_regular_file
 from capsa.shell import quote
 
 if sys.platform == "win32":
@@ -86,7 +87,7 @@ def is_readable_by_others(file: Path, *, trust_group: bool = False) -> bool:
     """Whether other users can read a regular file; false for anything else. Only POSIX files have a group to trust."""
     # On Windows, `st_mode` always claims that everybody can read the file.
     if sys.platform == "win32":
-        return file.is_file() and not is_private(file)
+        return is_regular_file(file) and not is_private(file)
     else:
         mode = file.stat().st_mode
         return stat.S_ISREG(mode) and bool(mode & (stat.S_IROTH if trust_group else stat.S_IROTH | stat.S_IRGRP))
@@ -124,7 +125,7 @@ def make_private(path: Path) -> None:
     if sys.platform == "win32":
         windows.make_private(os.fspath(path))
     else:
-        path.chmod(0o700 if path.is_dir() else 0o600)
+        path.chmod(0o700 if is_directory(path) else 0o600)
 
 
 def create_private_file(path: Path, flags: int = os.O_RDWR) -> int:

@@ -1,7 +1,8 @@
-"""The status of a file: its type, size, identity and times."""
+"""The status of a file: its existence, type, size, identity and times."""
 
 from __future__ import annotations
 
+import errno
 import os
 import stat
 import sys
@@ -23,6 +24,9 @@ _OF_A_MACOS_VOLUME: Final = frozenset(
     {".DocumentRevisions-V100", ".fseventsd", ".Spotlight-V100", ".TemporaryItems", ".Trashes"}
 )
 """The folders that macOS keeps for itself at the top of each volume, and that users usually may not list."""
+_ABSENT: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP})
+_ABSENT_ON_WINDOWS: Final = frozenset({21, 123, 1921})
+"""Windows' error codes for a drive without a medium, an invalid name, and a loop of links."""
 
 
 def read_status(target: int | str | os.PathLike[str], *, follow: bool = True, folder: int | None = None) -> Status:
@@ -38,6 +42,42 @@ def read_status(target: int | str | os.PathLike[str], *, follow: bool = True, fo
         return os.fstat(target)
     else:
         return os.stat(target, dir_fd=folder, follow_symlinks=follow)
+
+
+def path_exists(path: str | os.PathLike[str]) -> bool:
+    """Whether a path leads to anything. Raises `OSError` if that is unknown, as on a failing or forbidden disk.
+
+    The methods of `Path` and the functions of `os.path` answer False after any error, so that a store which cannot be
+    read would look empty. Call `os.path` only where an unreadable path may count as a missing one.
+    """
+    return _file_type(path) is not None
+
+
+def is_directory(path: str | os.PathLike[str]) -> bool:
+    """Whether a path leads to a folder. Raises `OSError` as `path_exists` does."""
+    return _file_type(path) == stat.S_IFDIR
+
+
+def is_regular_file(path: str | os.PathLike[str]) -> bool:
+    """Whether a path leads to a regular file. Raises `OSError` as `path_exists` does."""
+    return _file_type(path) == stat.S_IFREG
+
+
+def is_symbolic_link(path: str | os.PathLike[str]) -> bool:
+    """Whether a path is itself a symbolic link, which a junction is not. Raises `OSError` as `path_exists` does."""
+    return _file_type(path, follow=False) == stat.S_IFLNK
+
+
+def _file_type(path: str | os.PathLike[str], *, follow: bool = True) -> int | None:
+    """Return the bits of a file's mode that give its type; None if there is no such file."""
+    try:
+        return stat.S_IFMT(os.stat(path, follow_symlinks=follow).st_mode)  # noqa: PTH116 - the path may be a string
+    except OSError as error:
+        if error.errno in _ABSENT or getattr(error, "winerror", None) in _ABSENT_ON_WINDOWS:
+            return None
+        raise
+    except ValueError:  # No file's name has a zero character, or one that cannot be encoded.
+        return None
 
 
 def is_same_file(one: Status, other: Status) -> bool:

@@ -36,7 +36,7 @@ from capsa.platform.durable_files import (
 )
 from capsa.platform.files import open_file
 from capsa.platform.space import SpaceMeter, disk_space
-from capsa.platform.status import read_status
+from capsa.platform.status import is_directory, path_exists, read_status
 from capsa.shell import platform_wording
 from capsa.stores.ownership import create_file, make_folder, write_unsynced
 
@@ -257,7 +257,7 @@ class SystemDisk:
 
     def names(self, folder: str) -> list[str]:
         path = self._root / folder
-        return sorted(os.listdir(path)) if path.is_dir() else []  # noqa: PTH208 - a path for each name is slow
+        return sorted(os.listdir(path)) if is_directory(path) else []  # noqa: PTH208 - a path for each name is slow
 
     def _path(self, name: str) -> Path:
         return self._join(name)
@@ -347,7 +347,7 @@ class BorrowingDisk(SystemDisk):
     """
 
     def _suffix(self, name: str) -> str:
-        return _BORROWED if (self._root / (name + _BORROWED)).exists() else ""
+        return _BORROWED if path_exists(self._root / (name + _BORROWED)) else ""
 
     def _path(self, name: str) -> Path:
         if not self._suffix(name):

@@ -13,6 +13,7 @@ from pathlib import Path
 from capsa.platform.durable_files import remove_file, replace_file, retry_while_held, sync_file, sync_folder
 from capsa.platform.files import open_file
 from capsa.platform.privacy import create_private_file, create_private_folder, give_to_folder_owner
+from capsa.platform.status import is_directory, path_exists
 
 
 def create_file(path: Path, flags: int = os.O_RDWR) -> int:
@@ -60,14 +61,14 @@ def write_unsynced(path: Path, data: bytes) -> None:
 
 def make_folder(path: Path, *, private: bool = True, parents: bool = True) -> None:
     """Make a folder unless it exists. With `parents`, missing folders above it are made with the usual permissions."""
-    if parents and path.parent != path and not path.parent.exists():
+    if parents and path.parent != path and not path_exists(path.parent):
         make_folder(path.parent, private=False)
-    if path.is_dir():
+    if is_directory(path):
         return
     try:
         (create_private_folder if private else Path.mkdir)(path)
     except FileExistsError:
-        if not path.is_dir():
+        if not is_directory(path):
             raise
         return
     give_to_folder_owner(path, path.parent)

@@ -128,6 +128,24 @@ def test_an_absent_home_says_how_to_make_one(tmp_path: Path) -> None:
     assert "capsa init" in caught.value.hint
 
 
+@pytest.mark.safety
+def test_a_data_directory_that_cannot_be_read_is_neither_absent_nor_empty(tmp_path, monkeypatch):
+    root = tmp_path / "home"
+    (root / "store").mkdir(parents=True)
+    disk, read_status = SystemDisk(root), os.stat
+
+    def refuse_contents(path, **options):
+        if Path(path).parent == root:
+            raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
+        return read_status(path, **options)
+
+    monkeypatch.setattr(os, "stat", refuse_contents)
+    with pytest.raises(HomeError):
+        DataDirectory.exists(root)
+    with pytest.raises(PermissionError):
+        disk.names("store")
+
+
 def test_a_home_that_was_not_finished_is_absent(tmp_path: Path) -> None:
     """`home.json` is written last: without it, what lies there can be made again."""
     DataDirectory.create(tmp_path, NEW)

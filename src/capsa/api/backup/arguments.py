@@ -25,6 +25,7 @@ from capsa.core.text.quantities import parse_duration, parse_size
 from capsa.errors import UsageError
 from capsa.platform.pipes import STDIN_PATH
 from capsa.platform.processes import check_command
+from capsa.platform.status import is_regular_file
 
 EXCLUSIONS: Final = ("exclude", "exclude_file", "exclude_if_present")
 _CONFLICTS: Final = {
@@ -173,7 +174,7 @@ def apply_arguments(
         return settings
     if "daily" in options and "every" in options:
         raise UsageError("--daily and --every cannot be combined.", "Leave out one of them.")
-    if options.get("watch") and (settings.stdin_from or path.is_file()):
+    if options.get("watch") and (settings.stdin_from or is_regular_file(path)):
         raise UsageError("--watch is for folders.", at_terminal("Give --every for a single file."))
     _check_exclusions(settings)
     if settings.retain:
@@ -193,7 +194,7 @@ def _exclusions(path: Path, options: Mapping[str, Any]) -> dict[str, list[str]]:
     """
     found = {name: _as_list(value) for name, value in options.items() if name in EXCLUSIONS}
     if "exclude" in found:
-        found["exclude"] = _anchored(found["exclude"], path.parent if os.path.isfile(path) else path)  # noqa: PTH113
+        found["exclude"] = _anchored(found["exclude"], path.parent if os.path.isfile(path) else path)
     if "exclude_file" in found:
         found["exclude_file"] = [*map(_exclude_file_path, found["exclude_file"])]
     for tag in filterfalse(is_tag, found.get("exclude_if_present", ())):

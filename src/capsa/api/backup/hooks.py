@@ -14,6 +14,7 @@ from capsa.api.pipes import CommandOutput
 from capsa.core.backup.settings import BackupSettings
 from capsa.errors import CapsaError, NotFoundError, from_os_error
 from capsa.platform.processes import may_hide_failure, start_shell, terminate
+from capsa.platform.status import is_directory
 
 _STDERR: Final = 2
 _LOOK_S: Final = 60.0
@@ -51,7 +52,7 @@ async def run_hook(command: str, name: str, facts: Mapping[str, str], on_wait: C
 
 def open_output(command: str, folder: Path, *, may_be_empty: bool) -> CommandOutput:
     """Start the shell command of `--stdin-from` in a folder, and return a stream of its output."""
-    if not folder.is_dir():
+    if not is_directory(folder):
         raise NotFoundError(f"The --stdin-from command runs in {folder}, which no longer exists.", "Schedule it again.")
     name = "The command of --stdin-from"
     return CommandOutput(command, name, may_be_empty=may_be_empty, stdin=DEVNULL, cwd=folder, env=_environment())

@@ -22,7 +22,7 @@ def check_folder(folder: str, files: int = 0) -> None:
 
     `files` is the number of files at the last backup.
     """
-    if os.path.isfile(folder):  # noqa: PTH113 - pathlib may raise
+    if os.path.isfile(folder):
         return
     try:
         with os.scandir(folder) as found:

@@ -22,6 +22,7 @@ from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.errors import HomeError, HomeInUseError, RefusedError, UsageError, from_os_error
 from capsa.net.transports.urls import expand_wildcards
 from capsa.platform.locks import folder_locked
+from capsa.platform.status import path_exists
 from capsa.runtime import start_task
 from capsa.stores.ownership import make_folder
 
@@ -80,7 +81,7 @@ class Cluster:
         names = layout.numbered(layout.NODES_DEFAULT if nodes is None else nodes)
         try:
             layout.check_place(self.folder)
-            owns_folder = not self.folder.exists()
+            owns_folder = not path_exists(self.folder)
             make_folder(self.folder)
             async with self._locked():
                 if (found := layout.read_manifest(self.folder)) is not None:

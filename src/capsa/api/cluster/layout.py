@@ -28,6 +28,7 @@ from capsa.errors import HomeError, HomeInUseError, RefusedError, UsageError
 from capsa.platform.files import open_file
 from capsa.platform.locks import FOLDER_LOCK_FILE, file_locked
 from capsa.platform.machine.app_data import usual_data_folder
+from capsa.platform.status import is_directory, is_symbolic_link, path_exists
 from capsa.stores.ownership import create_file, make_folder, open_or_create, write_file
 
 NODES_DEFAULT: Final = 4
@@ -71,11 +72,11 @@ def numbered(nodes: int) -> tuple[str, ...]:
 
 def check_place(folder: Path) -> None:
     """Raise `RefusedError` if a folder is a file, a data directory, or inside a data directory."""
-    if os.path.lexists(folder) and not folder.is_dir():
+    if os.path.lexists(folder) and not is_directory(folder):
         raise RefusedError(f"{folder} is not a folder.", _ANOTHER_FOLDER)
     real = folder.resolve()
     for place in (real, *real.parents):
-        if DataDirectory.exists(place) and (place / "keys").is_dir():
+        if DataDirectory.exists(place) and is_directory(place / "keys"):
             raise RefusedError(f"A cluster cannot be inside the data directory {place}.", _ANOTHER_FOLDER)
 
 
@@ -131,7 +132,7 @@ def is_cluster_home(home: Path) -> bool:
 
     The user may have put something else in its place since.
     """
-    return not home.is_symlink() and (home / _MARK_FILE).exists()
+    return not is_symbolic_link(home) and path_exists(home / _MARK_FILE)
 
 
 def open_home(home: Path) -> DataDirectory | None:
@@ -190,7 +191,7 @@ def _empty(folder: Path, keep: Sequence[str]) -> None:
     for path in folder.iterdir():
         if path.name in keep:
             continue
-        if path.is_dir() and not path.is_symlink():
+        if is_directory(path) and not is_symbolic_link(path):
             shutil.rmtree(path)
         else:
             path.unlink()

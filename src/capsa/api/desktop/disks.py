@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.platform.space import DiskSpace, available_space
+from capsa.platform.status import is_directory
 from capsa.runtime import concurrently
 from capsa.stores.targets.directory import in_own_thread
 
@@ -57,7 +58,7 @@ class DiskMeter:
     def _read(self, folder: Path) -> None:
         try:
             # A mount point need not be a folder, because containers also mount single files.
-            self._latest[folder] = available_space(folder) if folder.is_dir() else None
+            self._latest[folder] = available_space(folder) if is_directory(folder) else None
         except OSError:
             self._latest[folder] = None
         finally:

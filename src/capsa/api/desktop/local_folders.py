@@ -16,6 +16,7 @@ from capsa.api.home.places import local, normalize_typed_path, users_home
 from capsa.errors import UsageError, from_os_error
 from capsa.platform.machine.drives import drive_roots, external_disks
 from capsa.platform.machine.paths import is_full_path, is_hidden
+from capsa.platform.status import is_directory
 from capsa.suppression import suppress_and_log
 
 _SHOWN_MAX: Final = 2000
@@ -40,7 +41,7 @@ class LocalFolder(Struct, frozen=True):
 
 def typed_folder(text: str) -> Path:
     """Parse a folder path that the user typed or pasted. Quotes, `~` and `file://` URLs are accepted."""
-    if not os.path.isdir(text):  # noqa: PTH112 - pathlib may raise
+    if not os.path.isdir(text):
         text = text.strip().strip("'\"“”")
     text = unquote(text.removeprefix("file://")) if text.startswith("file:///") else text
     if "\0" in text or not is_full_path(text):
@@ -56,7 +57,7 @@ def list_subfolders(text: str = "~") -> LocalFolder:
             for entry in islice(entries, _SCANNED_MAX):
                 # Names that are not valid UTF-8 are skipped, because they could not be written to `capsa.toml`.
                 with suppress(OSError, UnicodeError):
-                    if entry.name.encode() and not is_hidden(entry) and entry.is_dir():
+                    if entry.name.encode() and not is_hidden(entry) and entry.is_dir(follow_symlinks=True):
                         names.append(entry.name)
             more = next(entries, None) is not None or len(names) > _SHOWN_MAX
     except OSError as error:
@@ -77,5 +78,5 @@ def usual_folders() -> list[Path]:
     with suppress_and_log(Exception, reason="Without suggestions, the user can still choose any folder."):
         found = dict.fromkeys((platformdirs.user_pictures_path(), platformdirs.user_documents_path()))
         # If a standard folder was deleted, desktops report the user's home directory instead.
-        return [path for path in found if path != users_home() and path.is_dir()]
+        return [path for path in found if path != users_home() and is_directory(path)]
     return []

@@ -27,6 +27,7 @@ from capsa.core.pause import PauseReason
 from capsa.core.text.quantities import SIZE_MAX, check_rate_limit
 from capsa.errors import NoSpaceError
 from capsa.platform.space import available_space
+from capsa.platform.status import path_exists
 
 Size: TypeAlias = Annotated[int, Meta(ge=0, le=SIZE_MAX)]
 _GIGABYTE: Final = 10**9
@@ -156,7 +157,7 @@ async def change_preferences(connection: CommandContext, new: NewPreferences) ->
 
 def free_space(root: Path) -> int:
     """Return the free bytes on the disk of a data directory, which need not exist yet."""
-    return available_space(next(path for path in (root, *root.absolute().parents) if path.exists())).free
+    return available_space(next(path for path in (root, *root.absolute().parents) if path_exists(path))).free
 
 
 def suggest_capacity(free: int) -> int:

@@ -37,7 +37,7 @@ from capsa.core.files.names import Spellings, nothing_under, spellings
 from capsa.core.files.pages import Root
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import NotFoundError, RefusedError
-from capsa.platform.status import stub_of
+from capsa.platform.status import is_directory, stub_of
 from capsa.runtime import start_task
 
 if TYPE_CHECKING:
@@ -82,7 +82,7 @@ class Download:
     def _place(self, target: str | os.PathLike[str] | None) -> Path:
         """Return the local destination path. If the target is a folder or None, the file keeps its own name."""
         path = Path(target or "")
-        if path.is_dir():
+        if is_directory(path):
             return path / own_name(self.root, self.path or "")
         if os.fspath(target or "").endswith(("/", os.sep)):
             raise NotFoundError(f"There is no folder {target}.", "Create it first, or leave out the final slash.")

@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.platform.programs import find_program
+from capsa.platform.status import path_exists
 from capsa.platform.terminal import without_window
 from capsa.version import __version__
 
@@ -67,7 +68,7 @@ def _read_commit_file(file: Path) -> str:
 
 def _git_describe(clone: Path) -> str:
     """Return the output of `git describe`; an empty string if git fails or the folder is not a clone."""
-    if not (clone / ".git").exists():
+    if not path_exists(clone / ".git"):
         return ""
     if (git := find_program("git")) is None:
         return ""

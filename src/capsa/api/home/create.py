@@ -48,6 +48,7 @@ from capsa.core.text.quantities import count_of
 from capsa.core.text.quantities import join as join_words
 from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
+from capsa.platform.status import is_directory, is_symbolic_link
 from capsa.runtime import Lane
 from capsa.suppression import suppress_and_log
 
@@ -548,7 +549,7 @@ def addresses_of(card: ContactCard) -> tuple[str, ...]:
 
 
 def _list_entries(root: Path) -> set[Path] | None:
-    return set(root.iterdir()) if root.is_dir() else None
+    return set(root.iterdir()) if is_directory(root) else None
 
 
 def _remove_what_is_new(root: Path, before: set[Path] | None) -> None:
@@ -560,7 +561,7 @@ def _remove_what_is_new(root: Path, before: set[Path] | None) -> None:
         shutil.rmtree(root)
         return
     for path in set(root.iterdir()) - before:
-        if path.is_dir() and not path.is_symlink():
+        if is_directory(path) and not is_symbolic_link(path):
             shutil.rmtree(path)
         else:
             path.unlink()

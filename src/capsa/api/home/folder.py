@@ -82,6 +82,7 @@ from capsa.platform.privacy import (
     user_name,
 )
 from capsa.platform.space import disk_space
+from capsa.platform.status import is_directory, path_exists
 
 if TYPE_CHECKING:
     from capsa.core.members.former import NetworkIdentity
@@ -212,7 +213,7 @@ class DataDirectory(Struct, frozen=True):
     def exists(root: Path) -> bool:
         """Whether the folder has a data directory, even a damaged one. Raises `HomeError` if permission is denied."""
         try:
-            return (root / "home.json").exists()
+            return path_exists(root / "home.json")
         except PermissionError as error:
             raise access_error(root, [root / "home.json"], error) from None
 
@@ -448,7 +449,7 @@ def _make_root(root: Path) -> None:
     from capsa.platform.machine.app_data import place_in_package
     from capsa.stores.ownership import make_folder
 
-    if root.is_dir():
+    if is_directory(root):
         return
     # The folder is created first, because a redirection by Windows shows only for a folder that exists.
     make_folder(root)
@@ -627,7 +628,10 @@ def access_error(root: Path, barred: Sequence[Path], cause: OSError | None = Non
 def _find_inaccessible(root: Path, names: Sequence[str], *, write: bool) -> list[Path]:
     """Return the paths in and below the named entries for which this user lacks the required permission."""
     return [
-        path for name in names for path in _walk_paths(root / name) if not may_use(path, write=write) and path.exists()
+        path
+        for name in names
+        for path in _walk_paths(root / name)
+        if not may_use(path, write=write) and path_exists(path)
     ]
 
 

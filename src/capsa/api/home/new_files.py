@@ -9,11 +9,12 @@ from capsa.advice import at_terminal
 from capsa.errors import RefusedError, from_os_error
 from capsa.platform.durable_files import remove_file, replace_file, sync_file, sync_folder
 from capsa.platform.privacy import create_private_file
+from capsa.platform.status import is_symbolic_link, path_exists
 
 
 def check_new(path: Path) -> None:
     """Raise `RefusedError` if a path exists already, even as a broken symbolic link."""
-    if path.exists() or path.is_symlink():
+    if path_exists(path) or is_symbolic_link(path):
         raise RefusedError(f"{path} already exists.", "Choose another name, or delete the file first.")
 
 

@@ -36,6 +36,7 @@ from capsa.node.blocks.pause import MachineProbe
 from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
 from capsa.platform.machine.own_addresses import own_hosts, routed_hosts
 from capsa.platform.sockets import listen_tcp
+from capsa.platform.status import path_exists
 from capsa.stores.bucket.base import FOLDER, Bucket
 from capsa.stores.compaction import COMPACTION_RATE
 from capsa.stores.disk import BorrowingDisk, SystemDisk
@@ -156,7 +157,7 @@ def _bucket(home: DataDirectory, settings: HomeSettings, *, serving: bool) -> Bu
     """
     if not settings.store:
         # If a node with a bucket fell back to the local disk, it would seem to have lost all its blocks.
-        if (home.root / FOLDER).exists():
+        if path_exists(home.root / FOLDER):
             read_settings(home.root)
             raise HomeError(
                 "This data directory's store is in a bucket, but capsa.toml does not name it.",

@@ -87,7 +87,7 @@ def explain_unsafe_path(target: Path, root: Path) -> str:
     path, home = without_links(target), without_links(users_home())
     if is_sensitive_path(*map(exchanged_path, (path, home, without_links(root)))):
         return f"{target} may contain programs or secrets, so capsa does not choose it automatically"
-    if not path.is_relative_to(home) and not os.path.isdir(path.parent):  # noqa: PTH112 - pathlib may raise
+    if not path.is_relative_to(home) and not os.path.isdir(path.parent):
         return f"There is no folder {target.parent} here; its disk may not be mounted"
     return ""
 

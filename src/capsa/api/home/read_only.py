@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from capsa.api.home.folder import DataDirectory
 from capsa.errors import from_os_error
 from capsa.platform.privacy import make_private
+from capsa.platform.status import is_directory, is_symbolic_link, path_exists
 from capsa.stores.bucket.base import FOLDER
 from capsa.stores.disk import borrow
 from capsa.stores.ownership import make_folder
@@ -38,7 +39,7 @@ def writable_copy(home: DataDirectory) -> Iterator[DataDirectory]:
         with tempfile.TemporaryDirectory(prefix="capsa-", ignore_cleanup_errors=True) as folder:
             root = Path(folder)
             make_private(root)
-            borrow_files(home.root, root, FOLDER if (home.root / FOLDER).exists() else "store", _DATABASES)
+            borrow_files(home.root, root, FOLDER if path_exists(home.root / FOLDER) else "store", _DATABASES)
             for name in _LINKED_ENTRIES:
                 _link_or_copy(home.root / name, root / name)
             yield replace(home, root=root, original=home.root)
@@ -50,13 +51,13 @@ def writable_copy(home: DataDirectory) -> Iterator[DataDirectory]:
 
 def _link_or_copy(source: Path, name: Path) -> None:
     """Link to a file or folder, or copy it where links cannot be made, as on Windows without a privilege."""
-    if not source.exists():
+    if not path_exists(source):
         return
     with suppress(OSError):
         name.symlink_to(source)
-    if name.is_symlink():
+    if is_symbolic_link(name):
         return
-    if source.is_dir():
+    if is_directory(source):
         shutil.copytree(source, name, copy_function=shutil.copyfile)
     else:
         shutil.copyfile(source, name)
@@ -72,5 +73,5 @@ def borrow_files(home: Path, copy: Path, store: str, databases: Sequence[str]) -
     for path in (home / segments).iterdir():
         borrow(path, copy / segments / path.name)
     for name in (f"{database}{added}" for database in databases for added in _DATABASE_SUFFIXES):
-        if (home / name).exists():
+        if path_exists(home / name):
             shutil.copyfile(home / name, copy / name)

@@ -20,6 +20,7 @@ from capsa.core.control.adjustments import DescribeRouter, RouterReport, RouterS
 from capsa.core.peers.port_mapping import WORDS, Outcome, State
 from capsa.errors import CapsaError, NoSpaceError, UnknownKindError, from_os_error
 from capsa.platform.machine.network import local_network_hint
+from capsa.platform.status import path_exists
 from capsa.runtime import Lane
 from capsa.stores.ownership import write_file
 from capsa.suppression import log_suppressed
@@ -74,7 +75,7 @@ def allowed_router(root: Path) -> str:
     """
     path = root / ROUTER_FILE
     try:
-        if not path.exists():
+        if not path_exists(path):
             _record(root, _current_router())
         with path.open("rb") as file:
             return file.read(_SIZE_MAX).decode(errors="replace").strip()

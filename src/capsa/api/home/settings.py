@@ -57,6 +57,7 @@ from capsa.core.text.quantities import (
 from capsa.errors import CapsaError, UsageError, from_os_error
 from capsa.net.tls import TlsFiles
 from capsa.platform.files import open_file
+from capsa.platform.status import is_symbolic_link
 from capsa.stores.log import SEGMENT_SIZE
 from capsa.stores.ownership import write_file
 from capsa.suppression import log_suppressed, suppress_and_log
@@ -657,7 +658,7 @@ def _read(path: Path) -> str | None:
             data = file.read(_SIZE_MAX + 1)
     except FileNotFoundError:
         # The settings may be on a disk that is not mounted, so they must not count as absent.
-        if path.is_symlink():
+        if is_symbolic_link(path):
             raise UsageError(
                 f"{path} is a link to a missing file.", "Restore that file, or correct the link."
             ) from None

@@ -25,6 +25,7 @@ from capsa.core.keystore.key_file import PASSPHRASE_FILE_SIZE_MAX, SealedKeystor
 from capsa.errors import CapsaError, LockedError, RefusedError, UsageError, from_os_error
 from capsa.platform.files import open_file
 from capsa.platform.privacy import how_to_make_private, is_readable_by_others
+from capsa.platform.status import is_regular_file
 from capsa.runtime import Lane, Workers
 from capsa.shell import platform_wording
 from capsa.stores.ownership import write_file, write_unsynced
@@ -104,7 +105,7 @@ def passphrase_file(home: DataDirectory) -> Path | None:
 
 def _credential() -> Path | None:
     folder = os.environ.get("CREDENTIALS_DIRECTORY")
-    return Path(folder, CREDENTIAL) if folder and os.path.exists(Path(folder, CREDENTIAL)) else None  # noqa: PTH110
+    return Path(folder, CREDENTIAL) if folder and os.path.exists(Path(folder, CREDENTIAL)) else None
 
 
 def record_passphrase_source(root: Path) -> None:
@@ -118,13 +119,13 @@ def record_passphrase_source(root: Path) -> None:
 
 def was_node_given_passphrase(home: DataDirectory) -> bool:
     """Whether the node got the passphrase from its environment or from a credential when it was last started."""
-    return os.path.exists(home.root / _GIVEN_FILE)  # noqa: PTH110
+    return os.path.exists(home.root / _GIVEN_FILE)
 
 
 def has_passphrase_source(home: DataDirectory) -> bool:
     """Whether the node has a passphrase file, or was started with a passphrase. The passphrase is not verified."""
     file = passphrase_file(home)
-    return was_node_given_passphrase(home) or (file is not None and os.path.exists(file))  # noqa: PTH110
+    return was_node_given_passphrase(home) or (file is not None and os.path.exists(file))
 
 
 async def does_file_unlock(home: DataDirectory) -> bool:
@@ -173,7 +174,7 @@ async def choose_passphrase_file(home: DataDirectory, file: str | os.PathLike[st
         path = absolute(file)
         if not isinstance(home.keystore(), SealedKeystore):
             raise UsageError("The keys have no passphrase, so the node needs no file to unlock them.")
-        if not path.is_file():
+        if not is_regular_file(path):
             raise UsageError(f"{path} is missing, or is not a regular file.", "Write the passphrase into a file first.")
         if is_readable_by_others(path):
             raise RefusedError(f"Other users can read {path}.", f"First {how_to_make_private(path)}.")

@@ -13,6 +13,7 @@ from capsa.errors import RefusedError, from_os_error
 from capsa.platform.machine.fuse import force_unmount
 from capsa.platform.machine.mounts import OWN_KIND, read_mounts
 from capsa.platform.space import disk_space
+from capsa.platform.status import is_directory, path_exists
 
 _DEAD: Final = (errno.ENOTCONN, errno.ECONNABORTED, errno.ENXIO)
 """The error numbers of a stale mount whose process has died. macOS uses `ENXIO`."""
@@ -29,11 +30,11 @@ def mount_point(typed: Path, home: Path) -> Iterator[Path]:
         raise RefusedError(f"{typed} is inside capsa's data directory.", "Choose another folder.")
     try:
         _clear_dead(folder)
-        if is_new := not folder.exists():
+        if is_new := not path_exists(folder):
             folder.mkdir(0o700)
         elif os.path.ismount(folder):
             raise RefusedError(f"Something is mounted at {typed} already.", "Unmount it, or choose another folder.")
-        elif not folder.is_dir() or any(one.name != ".DS_Store" for one in folder.iterdir()):
+        elif not is_directory(folder) or any(one.name != ".DS_Store" for one in folder.iterdir()):
             raise RefusedError(f"{typed} is not an empty folder.", "Choose an empty folder, or the name of a new one.")
     except OSError as error:
         raise from_os_error(error, f"{typed} cannot be used for a mount") from None

@@ -70,7 +70,7 @@ class BackupFolders(Struct, frozen=True):
         if (path := self.path_of(stored_path)) is None or (found := status_of(path, follow=False)) is None:
             return False
         if version is None or version.kind is Kind.FOLDER:
-            return version is None or not os.path.isdir(path)  # noqa: PTH112 - pathlib may raise
+            return version is None or not os.path.isdir(path)
         if found.st_size != version.size or found.st_mtime_ns != version.mtime_ns:
             return True
         # Reading a cloud placeholder would download it.

@@ -152,7 +152,7 @@ async def dismiss_restore(connection: CommandContext, what: str) -> list[str]:
 def _check_folders_above(path: Path) -> None:
     """Raise `CapsaError` if a file or a broken link has replaced a folder above the restored path."""
     nearest = next(filter(os.path.lexists, path.parents), None)
-    if nearest is not None and not os.path.isdir(nearest):  # noqa: PTH112 - pathlib may raise
+    if nearest is not None and not os.path.isdir(nearest):
         raise CapsaError(f"{shown(str(nearest))} is not a folder.", _MOVE_AWAY)
 
 

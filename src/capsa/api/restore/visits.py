@@ -41,6 +41,7 @@ from capsa.errors import (
     UnknownKindError,
     UnreachableError,
 )
+from capsa.platform.status import is_directory, is_symbolic_link
 from capsa.runtime import Lane
 
 OnWait: TypeAlias = Callable[[Sequence[str]], None]
@@ -261,6 +262,7 @@ class HolderVisits:
 def _writable_beside(path: Path) -> Path:
     """Return a path's parent, or the path itself if the parent is on another disk or cannot be written."""
     with suppress(OSError):
-        if path.is_dir() and not path.is_symlink() and (os.path.ismount(path) or not os.access(path.parent, os.W_OK)):
+        is_folder = is_directory(path) and not is_symbolic_link(path)
+        if is_folder and (os.path.ismount(path) or not os.access(path.parent, os.W_OK)):
             return path
     return path.parent

@@ -21,6 +21,7 @@ from capsa.core.files.names import is_under, overlap
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError
+from capsa.platform.status import is_directory
 from capsa.stores.health_records import RecordKind, as_msgpack, name_for
 from capsa.suppression import suppress_and_log
 
@@ -87,7 +88,7 @@ def _has_begun(path: Path) -> bool:
     with suppress(OSError):
         # No folder has this mode on Windows, so only the other two traces apply there.
         is_private = stat.S_IMODE(path.lstat().st_mode) == stat.S_IRWXU
-        return is_private or not path.is_dir() or any(path.iterdir())
+        return is_private or not is_directory(path) or any(path.iterdir())
     return os.path.lexists(path.with_name(f".{path.name}{PART_SUFFIX}"))
 
 

@@ -26,6 +26,7 @@ from capsa.core.targets.skipped import describe_skipped
 from capsa.core.text.quantities import count_of, show_age
 from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, HomeInUseError, NotFoundError, RefusedError, UsageError
+from capsa.platform.status import path_exists
 from capsa.runtime import loop_time
 from capsa.stores.bucket.base import FOLDER
 from capsa.stores.bucket.network_state import list_network_states
@@ -131,7 +132,7 @@ def _has_home(root: Path, card: ContactCard | None) -> bool:
     if home.is_held():
         has_moved = home.has_changed_networks if card is None else card.network != home.network
         raise HomeInUseError(f"A node is running in {root}.", _STOP_NODE if has_moved else _ASK_OR_STOP_NODE)
-    if (root / FOLDER).exists():
+    if path_exists(root / FOLDER):
         raise RefusedError(
             f"The node of {root} keeps its blocks in a bucket.",
             at_terminal("Give --from the store that its capsa.toml names."),

@@ -42,7 +42,7 @@ from capsa.platform.forks import stop_withholding, withhold_from_forks
 from capsa.platform.locks import lock_file
 from capsa.platform.machine.mounts import read_mounts
 from capsa.platform.space import disk_space, purgeable_size
-from capsa.platform.status import Status, is_same_file, read_status
+from capsa.platform.status import Status, is_directory, is_same_file, read_status
 
 _NAME_SIZE_MAX: Final = 255
 _CACHED_TAIL_SIZE: Final = 64 * 1024 * 1024
@@ -141,7 +141,7 @@ class OpenTarget(ABC):
 
     def _failed(self, error: OSError, path: Path | None = None) -> CapsaError:
         path = path or self.target
-        if error.errno == errno.ENOENT and not path.parent.is_dir():
+        if error.errno == errno.ENOENT and not is_directory(path.parent):
             return NotFoundError(
                 f"There is no folder {path.parent}.", at_terminal("Create it first, or choose another with -o.")
             )

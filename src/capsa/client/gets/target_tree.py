@@ -46,7 +46,15 @@ from capsa.platform.folders import (
     set_mode,
 )
 from capsa.platform.privacy import is_private, is_reachable_by_others, make_private
-from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, is_same_file, read_status, stub_of
+from capsa.platform.status import (
+    HAS_PLACEHOLDERS,
+    Status,
+    is_placeholder,
+    is_same_file,
+    path_exists,
+    read_status,
+    stub_of,
+)
 from capsa.suppression import suppress_and_log
 
 _OPEN_MAX: Final = 32
@@ -385,7 +393,7 @@ class TargetTree:
             raise _write_error(error, self.root) from error
 
     def _make_root(self) -> None:
-        missing = [path for path in (self.root, *self.root.parents) if not path.exists()]
+        missing = [path for path in (self.root, *self.root.parents) if not path_exists(path)]
         self.root.mkdir(parents=True, exist_ok=True)
         for path in missing:
             descriptor = open_parent(path.parent)

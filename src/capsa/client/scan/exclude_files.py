@@ -56,7 +56,7 @@ class ExcludeFiles:
         if not patterns:
             return ()
         _check_patterns(patterns, source)
-        folder = source if os.path.isdir(source) else os.path.dirname(source)  # noqa: PTH112, PTH120 - neither raises
+        folder = source if os.path.isdir(source) else os.path.dirname(source)  # noqa: PTH120 - it keeps a string
         lasting = _with_aliases(patterns, folder, [os.path.realpath(folder), _path_via_variable("HOME", folder)])
         extended = _with_aliases(lasting, folder, [_path_via_variable("PWD", folder)])
         if for_node and {*extended} != {*lasting}:
@@ -97,7 +97,7 @@ def _check_patterns(patterns: Sequence[str], source: str) -> None:
     if excludes_all:
         guilty = next(one for one in reversed(patterns) if ResticPatterns([folded(one)]).exclude(top))
         hint = "Its patterns are compared with absolute paths. Remove that line, or make it more specific."
-        kind = ExcludedFileError if os.path.isfile(source) else UsageError  # noqa: PTH113 - it never raises
+        kind = ExcludedFileError if os.path.isfile(source) else UsageError
         raise kind(f"{guilty!r} in an exclude file excludes all of {source}.", hint)
 
 

@@ -24,6 +24,7 @@ from capsa.core.files.restic_patterns import ResticPatterns
 from capsa.core.text.charsets import decode_text
 from capsa.errors import UsageError
 from capsa.platform.folders import HAS_WINDOWS_NAMES
+from capsa.platform.status import path_exists
 
 _WARNINGS_MAX: Final = 20
 _NOT: Final = "!"
@@ -247,7 +248,7 @@ class Exclusions:
 
 def matches_source(patterns: Sequence[str], source: Path) -> bool:
     """Whether patterns would exclude a file or folder if its parent folder were stored."""
-    parent, is_folder = str(source.parent), os.path.isdir(source)  # noqa: PTH112 - it never raises
+    parent, is_folder = str(source.parent), os.path.isdir(source)
     return Exclusions(patterns, [parent]).of(parent).exclude(source.name, is_folder=is_folder)
 
 
@@ -319,7 +320,7 @@ def _escape(name: str) -> str:
 def _starts_with_folder(folder: str, path: str) -> bool:
     """Whether a path starts with the folder as the user typed it, and cannot be read as relative to that folder."""
     first, typed = path.partition("/")[0], with_slashes(os.path.normpath(folder))
-    return folded(path).startswith(f"{folded(typed)}/") and not (Path(folder) / first).exists()
+    return folded(path).startswith(f"{folded(typed)}/") and not path_exists(Path(folder) / first)
 
 
 def _below(tops: Collection[str], places: Collection[str]) -> str | None:

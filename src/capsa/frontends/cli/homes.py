@@ -11,6 +11,7 @@ from pathlib import Path
 from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import HomeError, UsageError
 from capsa.frontends.cli.options import expanded
+from capsa.platform.status import path_exists
 from capsa.shell import quote_all
 
 
@@ -82,6 +83,6 @@ def _expanded(typed: str) -> Path:
     folder = typed.partition("/")[0]
     if root == literal:
         raise HomeError(f"There is no user {literal.relative_to(Path.cwd()).parts[0][1:]!r}.", "Write the whole path.")
-    if (literal / "home.json").exists() and not root.exists():
+    if path_exists(literal / "home.json") and not path_exists(root):
         raise HomeError(f"The data directory {typed} is in a folder named '{folder}'.", f"Move {literal} to {root}.")
     return root

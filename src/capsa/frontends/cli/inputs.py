@@ -97,7 +97,7 @@ def read_pasted(given: str, what: str) -> str:
 
     if any(has_scheme(scheme, given) for scheme in SCHEMES):
         return given
-    if given == STDIN or _is_there(given):
+    if given == STDIN or os.path.exists(given):
         return read_text(given)
     raise NotFoundError(f"This is neither {what} nor an existing file.", "Check the path, or copy the whole text.")
 
@@ -133,11 +133,3 @@ def read_text(source: str) -> str:
 
 def _as_list(value: object) -> list[object]:
     return value if isinstance(value, list) else [value]
-
-
-def _is_there(path: str) -> bool:
-    """Whether a path exists. An invalid or overlong path counts as missing."""
-    try:
-        return Path(path).exists()
-    except OSError, ValueError:
-        return False

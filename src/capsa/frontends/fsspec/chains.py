@@ -26,6 +26,7 @@ from fsspec.spec import AbstractFileSystem
 from capsa.frontends.fsspec.clients import SharedClient
 from capsa.frontends.fsspec.closing import USE_WITH, Closer, CloseWatcher, still_open, warn_unclosed
 from capsa.frontends.fsspec.open_files import read_slice
+from capsa.platform.status import path_exists
 
 PROTOCOL: Final = "capsa"
 _CLOSE_ARCHIVE: Final = (
@@ -56,7 +57,7 @@ class CachedNewFile(cached.LocalTempFile):  # type: ignore[misc] # fsspec has no
         self._draft_folder.mkdir()
         # The draft has the final name, because gzip writes the name of its file into the content.
         draft = self._draft_folder / self._cached.name
-        if ("a" in mode or "r" in mode) and self._cached.exists():
+        if ("a" in mode or "r" in mode) and path_exists(self._cached):
             shutil.copyfile(self._cached, draft)
         super().__init__(fs, path, str(draft), mode, *args, **options)
 

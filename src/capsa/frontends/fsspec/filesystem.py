@@ -37,7 +37,7 @@ from capsa.frontends.fsspec.clients import SharedClient
 from capsa.frontends.fsspec.open_files import NewFile, NewTextFile, StoredFile, WholeTransaction, read_slice
 from capsa.frontends.fsspec.paths import Pair
 from capsa.platform.folders import HAS_WINDOWS_NAMES, make_link, open_parent, read_link
-from capsa.platform.status import read_status
+from capsa.platform.status import is_symbolic_link, read_status
 
 Info: TypeAlias = dict[str, Any]
 """The dictionary with which fsspec describes a file or folder. It has at least `name`, `size` and `type`."""
@@ -395,7 +395,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     ) -> None:
         """Store a local file directly, without the temporary copy that writing through `open` needs."""
         path, exclusive = self._strip_protocol(rpath), _is_exclusive(mode)
-        if os.path.isdir(lpath):  # noqa: PTH112 - fsspec passes a string or any path-like object
+        if os.path.isdir(lpath):
             return
         # In a transaction, the content is copied now, because the local file may be gone by the commit.
         if self._intrans:
@@ -495,7 +495,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         target.parent.mkdir(parents=True, exist_ok=True)
         parent, leads_to = open_parent(target.parent), target_of(leads_to)
         try:
-            if not (target.is_symlink() and read_link(target.name, folder=parent) == leads_to):
+            if not (is_symbolic_link(target) and read_link(target.name, folder=parent) == leads_to):
                 make_link(target.name, leads_to, folder=parent)
         finally:
             os.close(parent)

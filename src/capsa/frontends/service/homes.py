@@ -14,6 +14,7 @@ from capsa.errors import CapsaError, HomeInUseError
 from capsa.platform.programs import python_command
 from capsa.platform.services.managers import Manager, manager_of, service_user
 from capsa.platform.services.unit_files import Service
+from capsa.platform.status import path_exists
 from capsa.suppression import log_suppressed, suppress_and_log
 
 _DIGITS: Final = 8
@@ -38,7 +39,7 @@ def installed_service(root: Path, *, system: bool = False) -> Manager | None:
     A user service is preferred to a system service. With `system`, only a system service counts.
     """
     managers = (manager_of(service_of(root, system=each)) for each in ((True,) if system else (False, True)))
-    return next((manager for manager in managers if manager.file.exists()), None)
+    return next((manager for manager in managers if path_exists(manager.file)), None)
 
 
 def can_be_installed(root: Path) -> bool:

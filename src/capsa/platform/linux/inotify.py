@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import sys
 
+from capsa.platform.status import path_exists
+
 assert sys.platform == "linux"
 
 import ctypes
@@ -43,7 +45,7 @@ class Inotify:
 
     def __init__(self, mounts: Path | None) -> None:
         self._libc, mounts = ctypes.CDLL(None, use_errno=True), mounts or _MOUNTS
-        self._table = (mounts if mounts.exists() else Path(os.devnull)).open("rb", 0)
+        self._table = (mounts if path_exists(mounts) else Path(os.devnull)).open("rb", 0)
         try:
             self._descriptor = _checked(self._libc.inotify_init1(os.O_CLOEXEC | os.O_NONBLOCK))
         except OSError:

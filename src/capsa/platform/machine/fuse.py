@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from capsa.errors import UsageError
 from capsa.installation import how_to_add
+from capsa.platform.status import path_exists
 
 _DEVICE: Final = Path("/dev/fuse")
 _HELPERS: Final = ("fusermount3", "fusermount")
@@ -39,7 +40,7 @@ def load_fuse() -> Any:
             os.environ.setdefault("FUSE_LIBRARY_NAME", "fuse3")
         fuse = _import_fuse()
         if not os.access(_DEVICE, os.R_OK | os.W_OK):
-            remedy = f"'chmod 666 {_DEVICE}', as most systems have it" if _DEVICE.exists() else "'modprobe fuse'"
+            remedy = f"'chmod 666 {_DEVICE}', as most systems have it" if path_exists(_DEVICE) else "'modprobe fuse'"
             hint = f"As root, run {remedy}. A container needs --device {_DEVICE}."
             raise UsageError(f"A mount needs {_DEVICE}, which this user cannot open.", hint)
         if os.geteuid() and not any(map(shutil.which, _HELPERS)):

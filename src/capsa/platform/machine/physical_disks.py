@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.platform.machine.drives import find_mount
+from capsa.platform.status import path_exists
 
 if sys.platform == "win32":
     from capsa.platform.windows.machine import drives as windows
@@ -42,14 +43,14 @@ def _disk_on_linux(path: Path, device: str) -> str:
     """Follow a path's device, `MAJOR:MINOR`, through encryption, LVM and partitions; empty if it has no disk."""
     folder = _SYSFS / "dev" / "block" / device
     # The subvolumes of Btrfs, and file systems behind FUSE, have device numbers that belong to no block device.
-    if not folder.exists() and (mount := find_mount(path)) and mount.source.startswith("/dev/"):
+    if not path_exists(folder) and (mount := find_mount(path)) and mount.source.startswith("/dev/"):
         folder = _SYSFS / "class" / "block" / Path(mount.source).resolve().name
-    return " ".join(sorted(_disks_below(folder.resolve()))) if folder.exists() else ""
+    return " ".join(sorted(_disks_below(folder.resolve()))) if path_exists(folder) else ""
 
 
 def _disks_below(device: Path) -> set[str]:
     """Return the names of the disks that a block device is built from, given its folder in sysfs."""
-    if (device / "partition").exists():
+    if path_exists(device / "partition"):
         return _disks_below(device.parent)
     return {disk for lower in device.glob("slaves/*") for disk in _disks_below(lower.resolve())} or {device.name}
 

@@ -29,6 +29,7 @@ from capsa.platform.services.unit_files import (
     systemd_unit,
     upgraded_unit,
 )
+from capsa.platform.status import path_exists
 from capsa.suppression import log_suppressed
 
 if sys.platform == "win32":
@@ -199,7 +200,7 @@ class Systemd:
         user = str(_user_id())
         try:
             if _run("loginctl", "show-user", user, "--property=Linger").strip() == "Linger=yes":
-                return self.file.exists() and LINGERING in self.file.read_text("utf-8"), ""
+                return path_exists(self.file) and LINGERING in self.file.read_text("utf-8"), ""
         except CapsaError as error:
             log_suppressed(error, reason="`show-user` fails for a user who is neither logged in nor lingering.")
         try:
@@ -381,7 +382,7 @@ def _user_folder() -> Path:
 
 def _check_ours(file: Path) -> None:
     """Raise `RefusedError` if a service file exists that capsa did not write."""
-    if file.exists() and MARK not in file.read_text("utf-8", "replace"):
+    if path_exists(file) and MARK not in file.read_text("utf-8", "replace"):
         raise RefusedError(f"{file} was not written by capsa.", "Move it away, then try again.")
 
 

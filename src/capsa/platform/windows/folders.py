@@ -101,7 +101,7 @@ def make_link(name: str, target: str, folder: int, *, replace: bool) -> None:
     # Windows must be told whether the link leads to a folder. A target on a share is not checked, because that would
     # send the user's credentials to its server.
     leads_to = os.path.normpath(os.path.join(path, "..", target))  # noqa: PTH118
-    is_folder = target.endswith("\\") or (not target.startswith("\\\\") and os.path.isdir(leads_to))  # noqa: PTH112
+    is_folder = target.endswith("\\") or (not target.startswith("\\\\") and os.path.isdir(leads_to))
     try:
         os.symlink(target, path, is_folder)  # noqa: PTH211
     except OSError as error:

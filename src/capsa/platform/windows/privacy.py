@@ -166,7 +166,7 @@ def make_private(path: str) -> None:
 
     Windows passes the change on to the files in a folder that inherit their permissions.
     """
-    with _private_security({current_user()}, is_folder=os.path.isdir(path)) as descriptor:  # noqa: PTH112
+    with _private_security({current_user()}, is_folder=os.path.isdir(path)) as descriptor:
         acl, changed = LPVOID(), _DACL | _PROTECTED_DACL
         check(_GetSecurityDescriptorDacl(descriptor, byref(BOOL()), byref(acl), byref(BOOL())))
         if code := _SetNamedSecurityInfo(handles.extended_path(path), _SE_FILE_OBJECT, changed, None, None, acl, None):

@@ -154,7 +154,7 @@ def _python(program: str, variant: str) -> str:
     The path is returned unchanged if it is another program, or if the variant does not exist.
     """
     path = Path(program)
-    is_python = path.name.lower() in ("python.exe", "pythonw.exe") and path.with_name(variant).exists()
+    is_python = path.name.lower() in ("python.exe", "pythonw.exe") and os.path.exists(path.with_name(variant))
     return str(path.with_name(variant)) if is_python else program
 
 

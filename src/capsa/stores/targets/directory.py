@@ -39,7 +39,7 @@ from capsa.platform.files import long_path, open_file, open_folder, open_regular
 from capsa.platform.folders import Entry, list_folder, make_folder, remove
 from capsa.platform.machine.drives import is_drive_missing, is_on_fat, may_be_media_error
 from capsa.platform.space import disk_space
-from capsa.platform.status import read_status
+from capsa.platform.status import is_symbolic_link, read_status
 from capsa.stores.bucket.base import BucketRefusedError, ObjectInfo, UnansweredError, UnreadableError, timeout_error
 from capsa.stores.disk import FILE_IN_USE_HINT
 
@@ -305,7 +305,7 @@ class DirectoryBucket:
             return job()
         except FileNotFoundError, NotADirectoryError:
             # If the target's folder is a link, the link is tested too, because it may lead to an unplugged disk.
-            is_linked = not self._root and (self._place / FOLDER).is_symlink()
+            is_linked = not self._root and is_symbolic_link(self._place / FOLDER)
             with self._opened([FOLDER] if is_linked else self._root):
                 return None
 

@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from capsa.api.snapshots.notes import StateFiles
 from capsa.core.backup.records import SettingsRecord, mark_of
+from capsa.platform.status import is_regular_file
 
 _PREFIX: Final = "restored-"
 
@@ -50,7 +51,7 @@ def find_restored(root: Path, record: SettingsRecord, stored_path: str, snapshot
 def has_content(place: Path) -> bool:
     """Whether a path is a file, or a folder that is not empty."""
     with suppress(OSError):
-        return place.is_file() or any(place.iterdir())
+        return is_regular_file(place) or any(place.iterdir())
     return False
 
 

@@ -39,6 +39,7 @@ from capsa.platform.privacy import (
     user_name,
 )
 from capsa.platform.space import SpaceMeter, disk_space
+from capsa.platform.status import path_exists
 from capsa.stores.disk import check_shared_memory
 
 DATABASE_SECONDS: Final = 3.0
@@ -120,13 +121,13 @@ def check_settings(root: Path) -> Finding:
 
 def check_databases(root: Path) -> Iterator[Finding]:
     """Check the integrity of the SQLite databases. The data directory must not be in use."""
-    if not (root / _STATE).exists() and any((root / "store").iterdir()):
+    if not path_exists(root / _STATE) and any((root / "store").iterdir()):
         yield judge.check_database(_STATE, problem="the file is missing", precious=True)
     # SQLite cannot open the databases on a read-only disk, which does not mean that they are damaged.
     if look_at_disk(root).read_only:
         return
     for name, precious in ((_STATE, True), (_INDEX, False), *((name, False) for name in _OF_BUCKET)):
-        if (root / name).exists():
+        if path_exists(root / name):
             yield judge.check_database(
                 name, problem=_database_problem(root / name, STATE_VERSION if precious else None), precious=precious
             )

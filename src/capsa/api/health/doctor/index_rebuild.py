@@ -13,6 +13,7 @@ from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_factory import make_temporary_node
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.runtime import SystemEntropy, ThreadWorkers
+from capsa.platform.status import path_exists
 from capsa.stores.bucket.base import FOLDER
 from capsa.stores.disk import SystemDisk
 from capsa.stores.recovery.rebuild import Rebuilt, rebuild, segments_size
@@ -29,7 +30,7 @@ def rebuilding(root: Path) -> Iterator[tuple[int, Rebuild]]:
     """
     home = DataDirectory.open(root)
     with home.locked():
-        if settings_or_defaults(root).store or (root / FOLDER).exists():
+        if settings_or_defaults(root).store or path_exists(root / FOLDER):
             yield 0, lambda progress: asyncio.run(_rebuild_from_bucket(home))
             return
         disk = SystemDisk(root)

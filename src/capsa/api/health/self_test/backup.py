@@ -14,7 +14,7 @@ from capsa.platform.extended import get_extended, set_extended
 from capsa.platform.folders import set_mode
 from capsa.platform.processes import start_group
 from capsa.platform.programs import python_command
-from capsa.platform.status import read_status
+from capsa.platform.status import is_regular_file, read_status
 
 _TAG: Final = b"user.tags"
 _TIME_NS: Final = 10**18
@@ -45,7 +45,7 @@ def _describe(folder: Path) -> dict[str, object]:
     described = dict[str, object]()
     for path in folder.rglob("*"):
         status = read_status(path)
-        content = (path.read_bytes(), status.st_mtime_ns) if path.is_file() else None
+        content = (path.read_bytes(), status.st_mtime_ns) if is_regular_file(path) else None
         described[path.relative_to(folder).as_posix()] = content, status.st_mode, get_extended(str(path), _TAG)
     return described
 

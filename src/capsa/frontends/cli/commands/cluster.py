@@ -47,6 +47,7 @@ from capsa.frontends.cli.keys.prompts import confirm
 from capsa.frontends.cli.options import expanded
 from capsa.frontends.cli.output import Screen, safe_line
 from capsa.frontends.cli.start import report_unresponsive_node
+from capsa.platform.status import path_exists
 
 EXPLANATION: Final = (
     "A local cluster is for trying capsa, and for developing programs that use it. Its nodes are background processes "
@@ -200,7 +201,7 @@ async def _remove(cluster: Cluster, options: Namespace, screen: Screen) -> None:
                 declined=RefusedError("The cluster was not removed.", "Answer y to remove it, or give --yes."),
             )
     await cluster.remove()
-    folder_kept = cluster.folder.exists()
+    folder_kept = path_exists(cluster.folder)
     screen.document({"dir": str(cluster.folder), "removed": True, "dir_kept": folder_kept})
     screen.say("The cluster was removed.")
     if folder_kept:

@@ -46,6 +46,7 @@ from capsa.frontends.cli.options import expanded
 from capsa.frontends.cli.output import Screen, is_terminal
 from capsa.platform.signals import stop_signals
 from capsa.platform.space import available_space
+from capsa.platform.status import is_regular_file, path_exists
 
 EXAMPLES: Final = (
     ("capsa demo", "start five nodes, store a file, kill two nodes, and fetch the file"),
@@ -310,9 +311,9 @@ def _wrapped(text: str, indent: str = "    ") -> str:
 
 
 def _size_of(path: Path) -> int:
-    if not path.exists():
+    if not path_exists(path):
         raise NotFoundError(f"There is no file {path}.", "Name another with --file.")
-    if not path.is_file():
+    if not is_regular_file(path):
         raise UsageError(f"{path} is not a file.", "Name another with --file.")
     return path.stat().st_size
 

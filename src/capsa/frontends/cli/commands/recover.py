@@ -495,7 +495,7 @@ def _card_text(given: str | None) -> str:
         raise UsageError("This is a bucket, not a contact card.", "To recover from it, give it with --from.")
     if any(kind.prefix and given.lower().startswith(kind.prefix) for kind in KINDS):
         raise UsageError("This is a target, not a contact card.", "To recover from it, give it with --from.")
-    if os.path.isdir(given):  # noqa: PTH112 - unlike `Path`, this does not raise for a long card
+    if os.path.isdir(given):
         hint = advise("To recover from it, give it with --from: `capsa recover --from={place}`", place=given)
         raise UsageError(f"{given} is a folder, not a contact card.", hint)
     with _mentioning_disks():

@@ -9,6 +9,8 @@ from typing import Final
 
 from blake3 import blake3
 
+from capsa.platform.status import is_regular_file
+
 _PIECE_SIZE: Final = 32
 _PIECES_MAX: Final = 8
 _DISTINCT_BYTES_MIN: Final = 8
@@ -54,7 +56,7 @@ def is_found_in(pieces: Sequence[bytes], folder: Path) -> bool:
     return any(
         piece in window
         for path in sorted(folder.rglob("*"))
-        if path.is_file()
+        if is_regular_file(path)
         for window in _windows(path, overlap)
         for piece in pieces
     )

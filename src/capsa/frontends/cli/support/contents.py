@@ -42,6 +42,7 @@ from capsa.errors import CapsaError
 from capsa.frontends.cli.exits import as_capsa_error
 from capsa.frontends.cli.support.masks import HIDDEN, Masker, vocabulary
 from capsa.frontends.service.homes import installed_service
+from capsa.platform.status import is_regular_file
 from capsa.suppression import log_suppressed, suppress_and_log
 
 _PERSONAL: Final = {"copies", "backup", "schedule"}
@@ -225,7 +226,7 @@ def _shown_job(settings: BackupSettings) -> dict[str, object]:
 def _sizes(root: Path) -> dict[str, object]:
     """Return the sizes of databases, and of all segment files together."""
     names = ("state.db", "state.db-wal", "store/index.db", "store/index.db-wal", "capsa.toml")
-    sizes: dict[str, object] = {name: (root / name).stat().st_size for name in names if (root / name).is_file()}
+    sizes: dict[str, object] = {name: (root / name).stat().st_size for name in names if is_regular_file(root / name)}
     segments = [file.stat().st_size for file in (root / "store" / "segments").glob("*")]
     return {**sizes, "segments": {"files": len(segments), "bytes": sum(segments)}}
 

@@ -21,6 +21,7 @@ from msgspec.structs import astuple
 import capsa
 from capsa.core.ids import ID_SIZE, format_id
 from capsa.frontends.cli.output import conceal
+from capsa.platform.status import is_regular_file
 
 HIDDEN: Final = "***"
 ID_SHOWN: Final = 12
@@ -176,6 +177,6 @@ def vocabulary() -> frozenset[str]:
     texts = [os.strerror(number) for number in errno.errorcode] + [number.name for number in signal.Signals]
     for name in _VOCABULARY_SOURCES:
         place = package / name
-        for file in [place] if place.is_file() else place.rglob("*.py"):
+        for file in [place] if is_regular_file(place) else place.rglob("*.py"):
             texts += (file.parent.name, _PROSE.sub("", file.read_text("utf-8")))
     return frozenset(word for text in texts for word in _WORD.findall(text.lower()))

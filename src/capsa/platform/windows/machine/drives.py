@@ -55,7 +55,7 @@ def drives(types: frozenset[int]) -> list[str]:
 def other_disks() -> list[str]:
     """Return the roots of the local drives that have a readable medium, except for the system's."""
     suppress_dialogs()
-    return [root for root in drives(LOCAL) if root != system_drive() and os.path.isdir(root)]  # noqa: PTH112
+    return [root for root in drives(LOCAL) if root != system_drive() and os.path.isdir(root)]
 
 
 def disk_number(drive: str) -> int | None:
