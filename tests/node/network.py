@@ -355,6 +355,16 @@ class Network:
 
                 await until(all_there)
 
+    async def refilled(self) -> None:
+        """Wait until the new nodes have fetched their shares. Until then, they may download blocks by themselves."""
+        for name in self.running:
+            async with self.client(name) as client:
+
+                async def has_share(client: Client = client) -> bool:
+                    return not (await client.link.ask(q.Unfinished(), q.UnfinishedReply)).refilling
+
+                await until(has_share)
+
 
 @asynccontextmanager
 async def live(root: Path, names: str = "ann", *, copies: int = 2, timing: Timing = FAST) -> AsyncIterator[Network]:

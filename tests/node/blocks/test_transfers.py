@@ -24,6 +24,7 @@ async def tallies(client: Client) -> dict[NodeId, q.NodeTransfers]:
 @pytest.mark.full
 async def test_a_put_counts_the_copies_that_arrived_and_the_receipts(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob cid", copies=2) as network, network.client("ann") as ann:
+        await network.refilled()
         stored = await ann.put(write(tmp_path / "film.bin", noise(SIZE)), "film.bin")
         assert stored.durable == 3
         reply = await tallies(ann)
@@ -40,6 +41,7 @@ async def test_a_put_counts_the_copies_that_arrived_and_the_receipts(tmp_path: P
 @pytest.mark.gate
 async def test_what_is_served_is_what_is_fetched(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob", copies=0) as network:
+        await network.refilled()
         async with network.client("ann") as ann:
             stored = await ann.put(write(tmp_path / "film.bin", noise(SIZE)), "film.bin", copies=0)
         async with network.client("bob") as bob, network.client("ann") as ann:

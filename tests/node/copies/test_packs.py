@@ -70,6 +70,7 @@ async def test_a_pack_travels_once_and_is_promised_once(tmp_path):
     async with live(tmp_path, "bob cid") as network:
         await network.up("ann", timing=timed(transfer=PATIENCE_SECONDS))
         await network.acquainted("ann", "bob", "cid")
+        await network.refilled()
         first, second = (part_on(network, "ann", [PACK], range(at, at + 1024), 2) for at in (0, 1024))
         async with network.client("ann") as ann:
             await commit(ann, first, PACK, wait=False)
@@ -94,6 +95,7 @@ async def test_all_claims_of_a_pack_are_verified_by_one_proof(tmp_path, calls, d
         for name in ("ann", "bob"):  # repeated audits and rebalancing would add their proofs to the count
             await network.up(name, timing=timed(confirm_returned=3600))
         await network.acquainted("ann", "bob")
+        await network.refilled()
         async with network.client("ann") as ann:
             part = part_on(network, "ann", [PACK], range(1024))
             await commit(ann, part, PACK)
