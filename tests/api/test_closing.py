@@ -1,4 +1,4 @@
-"""Nothing waits for ever for the background thread of a `Client`: neither a late call nor the garbage collector."""
+"""A `Client`, its files and its iterations end cleanly, and nothing waits for ever for its background thread."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from concurrent.futures import Future
 import pytest
 
 import capsa
+from capsa.api.blocking.thread import ClientThread
 from capsa.api.files.open_file import AsyncStoredFile
+from capsa.client.gets.restore import Restorer
 from capsa.errors import LostConnectionError
 
 pytestmark = pytest.mark.gate
@@ -63,9 +65,12 @@ def open_file(client):
 
 
 def begin_listing(client):
-    listing = client.ls()
-    next(listing)
-    return listing
+    return begun(client.ls())
+
+
+def begun(iterator):
+    next(iterator)
+    return iterator
 
 
 @pytest.mark.parametrize(
@@ -108,18 +113,92 @@ def test_a_client_closes_while_it_stores_a_file_that_it_is_still_reading(client,
     assert writing.result(GIVE_UP_SECONDS) is LostConnectionError
 
 
+def leave_to_collector(dropped):
+    """Put an object into a reference cycle, as fsspec does with each file that is open for reading."""
+    cycle = [dropped]
+    cycle.append(cycle)
+
+
+def errors_of_collector(client):
+    """Run the collector in a thread for which the client's event loop waits, as it does when it stops its workers."""
+    errors = set()
+    client.write("other", b"new", progress=lambda _: errors.add(error_in_another_thread(gc.collect)))
+    return errors
+
+
 @pytest.mark.usefixtures("no_automatic_collection")
 @pytest.mark.parametrize("begin", [open_file, begin_listing])
-def test_the_collector_frees_what_was_dropped_in_a_thread_for_which_the_client_waits(client, begin):
-    errors = set()
+def test_the_collector_frees_a_reader_without_waiting_for_the_client(client, monkeypatch, begin):
+    monkeypatch.setattr("capsa.api.blocking.thread._CLEANUP_SECONDS", None)
     with client:
-        # Each file that fsspec opens for reading is in such a reference cycle.
-        cycle = [begin(client)]
-        cycle.append(cycle)
-        del cycle
-        # The callback makes the event loop wait for another thread, as the loop does when it stops its workers.
-        client.write("other", b"new", progress=lambda _: errors.add(error_in_another_thread(gc.collect)))
-    assert errors == {None}
+        leave_to_collector(begin(client))
+        assert errors_of_collector(client) == {None}
+
+
+@pytest.mark.usefixtures("no_automatic_collection")
+def test_the_collector_waits_only_a_limited_time_for_a_download_to_stop(client, monkeypatch, tmp_path):
+    monkeypatch.setattr("capsa.api.blocking.thread._CLEANUP_SECONDS", 0.01)
+    with client:
+        client.write("folder/one", b"1")
+        leave_to_collector(begun(client.get_folder("folder", tmp_path)))
+        assert errors_of_collector(client) == {None}
+
+
+def test_a_download_has_stopped_once_the_program_has_left_its_loop(client, monkeypatch, tmp_path):
+    restore = Restorer.restore
+    stopped = []
+
+    async def restore_without_end(restorer, versions):
+        try:
+            await restore(restorer, versions)
+            await asyncio.Event().wait()
+        finally:
+            await asyncio.to_thread(stopped.append, True)
+
+    monkeypatch.setattr(Restorer, "restore", restore_without_end)
+    with client:
+        client.write("folder/one", b"1")
+        for _ in client.get_folder("folder", tmp_path):
+            break
+        assert stopped
+
+
+def test_an_interrupt_of_a_download_reaches_the_program_unchanged(client, monkeypatch, tmp_path):
+    has_begun, may_stop = threading.Event(), threading.Event()
+    wait_for_result = Future.result
+
+    async def stop_slowly(*_):
+        has_begun.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await asyncio.to_thread(may_stop.wait, GIVE_UP_SECONDS)
+
+    def interrupt_once(_):
+        monkeypatch.setattr(Future, "result", wait_for_result)
+        assert has_begun.wait(GIVE_UP_SECONDS)
+        raise KeyboardInterrupt
+
+    with client:
+        client.write("folder/one", b"1")
+        monkeypatch.setattr(Restorer, "restore", stop_slowly)
+        monkeypatch.setattr(Future, "result", interrupt_once)
+        with pytest.raises(KeyboardInterrupt):
+            next(client.get_folder("folder", tmp_path))
+        may_stop.set()
+
+
+def test_a_file_that_opens_while_its_client_closes_can_only_be_closed(client, monkeypatch):
+    run = ClientThread.run
+
+    def run_and_close(*arguments):
+        result = run(*arguments)
+        client.close()
+        return result
+
+    monkeypatch.setattr(ClientThread, "run", run_and_close)
+    with client.open("notes") as file, pytest.raises(LostConnectionError):
+        file.read()
 
 
 def test_a_closed_file_has_freed_its_buffers_before_the_next_call_returns(client, monkeypatch):

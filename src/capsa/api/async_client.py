@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from datetime import datetime
 from pathlib import Path
 from typing import BinaryIO, Self, Unpack
@@ -346,11 +346,14 @@ class AsyncClient(OpenHome):
         prefix = path_text(prefix)
         connection = await self._context_for_prefix(at, prefix)
         asked = Selection.spellings(prefix)
-        async for result in get.get_folder(connection, asked, Path(target), overwrite=overwrite, progress=progress):
-            if isinstance(result, FailedFile):
-                yield result
-            elif result.is_counted:
-                yield narrow(result, FetchedFile)
+        results = get.get_folder(connection, asked, Path(target), overwrite=overwrite, progress=progress)
+        # The download runs ahead of the iteration, so it must have stopped by the time this generator is closed.
+        async with aclosing(results):
+            async for result in results:
+                if isinstance(result, FailedFile):
+                    yield result
+                elif result.is_counted:
+                    yield narrow(result, FetchedFile)
 
     @may_be_incomplete
     async def open(

@@ -64,7 +64,8 @@ def blocking_iterator[T](
     """Wrap an asynchronous generator method.
 
     `batch_size` is the number of items that are fetched from the background thread at a time. `must_be_iterated` is for
-    a method that changes something: a result that is never iterated is an error when the client closes.
+    a method that changes something: a result that is never iterated is an error when the client closes, and a program
+    that leaves the iteration waits until the method has stopped.
     """
 
     def each(client: _Client, args: Any, options: Any, reminder: IterationReminder | None) -> Iterator[T]:
@@ -81,7 +82,7 @@ def blocking_iterator[T](
                 if not some:
                     return
         finally:
-            thread.start_cleanup(_close(items))
+            thread.clean_up(_close(items), wait=must_be_iterated)
 
     @_named_like(method)
     def call(self: _Client, /, *args: Any, **options: Any) -> Iterator[T]:
@@ -111,5 +112,6 @@ async def _take[T](items: AsyncIterator[T], count: int) -> tuple[list[T], CapsaE
 
 
 async def _close(items: AsyncIterator[Any]) -> None:
-    if (close := getattr(items, "aclose", None)) is not None:
-        await close()
+    # A generator that is still running cannot be closed. It was cancelled by an interrupt, and ends by itself.
+    if inspect.isasyncgen(items) and not items.ag_running:
+        await items.aclose()

@@ -99,7 +99,7 @@ class Client(BlockingMethods):
         """Open a file, given by its stored path or a cap, as a seekable binary file with read-ahead."""
         thread = self._opened()
         file = thread.run(thread.client.open(key, version=version, at=at))
-        return io.BufferedReader(RawStoredFile(self._opened, path_text(key), file), _BUFFER_SIZE)
+        return io.BufferedReader(RawStoredFile(path_text(key), file, thread, self._opened), _BUFFER_SIZE)
 
     def _opened(self) -> ClientThread:
         with self._lock:

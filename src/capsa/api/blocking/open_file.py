@@ -17,12 +17,14 @@ class RawStoredFile(io.RawIOBase):
 
     mode = "rb"
 
-    def __init__(self, opened: Callable[[], ClientThread], what: str, file: AsyncStoredFile) -> None:
-        """Wrap the file that was opened as `what`. `opened` returns the client's thread in the current process."""
+    def __init__(
+        self, what: str, file: AsyncStoredFile, thread: ClientThread, opened: Callable[[], ClientThread]
+    ) -> None:
+        """Wrap the file that `thread` has opened as `what`. `opened` returns the client's thread after a fork."""
         self._opened = opened
         self._what = what
         self._file = file
-        self._thread = opened()
+        self._thread = thread
 
     @property
     def name(self) -> str:
@@ -59,4 +61,4 @@ class RawStoredFile(io.RawIOBase):
     def close(self) -> None:
         if not self.closed:
             super().close()
-            self._thread.start_cleanup(self._file.close())
+            self._thread.clean_up(self._file.close(), wait=False)

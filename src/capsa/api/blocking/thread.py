@@ -11,11 +11,14 @@ from concurrent.futures import CancelledError, Future
 from contextlib import suppress
 from pathlib import Path
 from queue import SimpleQueue
-from typing import Any
+from typing import Any, Final
 
 from capsa.api.async_client import AsyncClient
 from capsa.api.home.hosting import check_may_block
 from capsa.errors import CapsaError, LostConnectionError, UsageError
+
+_CLEANUP_SECONDS: Final = 30.0
+"""How long a thread waits for a cleanup. A cleanup that takes longer continues in the background."""
 
 
 class CallingThread:
@@ -94,16 +97,20 @@ class ClientThread:
         finally:
             self._calls.discard(future)
 
-    def start_cleanup(self, work: Coroutine[Any, Any, None]) -> None:
-        """Start a cleanup coroutine in the background thread, unless the client is closed or belongs to the parent.
+    def clean_up(self, work: Coroutine[Any, Any, None], *, wait: bool) -> None:
+        """Run a cleanup coroutine in the background thread, unless the client is closed or belongs to the parent.
 
-        This never waits, because the garbage collector may call it in any thread, even in one for which the background
-        thread is waiting. The cleanup begins before any later call does.
+        The garbage collector may call this in any thread, even in one for which the background thread is waiting. So
+        `wait` is only for a cleanup whose effects the program can see, and the wait has a limit. In any case, the
+        cleanup begins before a later call does.
         """
         if self.is_inherited:
             work.close()
-        else:
-            self._submit(work)
+            return
+        future = self._submit(work)
+        if wait and future is not None and threading.current_thread() is not self._thread:
+            with suppress(CancelledError, TimeoutError):
+                future.result(_CLEANUP_SECONDS)
 
     def _check_may_wait(self) -> None:
         """Raise `UsageError` if the calling thread would wait for ever."""
