@@ -298,6 +298,20 @@ def test_a_thief_cannot_hide_a_thinned_head_by_signing_its_sequence_number_again
     assert find_needed(rows.reply(ANN.owner, NOW + 90).thinned, [head(1)], NOW + 90)
 
 
+@pytest.mark.parametrize("has_middle_head", [False, True])
+def test_imported_histories_miss_the_same_periods_in_any_order(has_middle_head):
+    first, middle, last = chain_signed_at(NOW, NOW + 2 * DAY, NOW + 4 * DAY)
+    superseded = {first.digest: NOW + 2 * DAY, middle.digest: NOW + 4 * DAY}
+    rarely_updated = [(first, 0), (last, 6)]
+    often_updated = [(first, 0), *[(middle, 2)] * has_middle_head, (last, 4)]
+    for imports in (rarely_updated + often_updated, often_updated + rarely_updated):
+        rows = State(apsw.Connection(":memory:")).old_heads
+        for one, day in imports:
+            rows.add_past(one, NOW + day * DAY, NetworkId(bytes(32)), superseded)
+        days_with_gaps = [day for day in (1, 3) if rows.reply(ANN.owner, NOW + day * DAY).missed]
+        assert days_with_gaps == ([] if has_middle_head else [3])
+
+
 def test_heads_that_were_inherited_or_imported_do_not_count_as_recorded():
     state = State(apsw.Connection(":memory:"))
     state.database.set_value(f"old head {ANN.owner.hex()} {head(1).device.hex()} {NOW:012}", head(1).signed)

@@ -125,6 +125,7 @@ class OldHeads:
             return
         if self._keep(head, time) and last and (since := unknown_since(head, last)) is not None:
             self._record_missed(device, max(superseded.get(last.digest, since), last_time + 1), time)
+            self._shorten_missed(device, time)
         self.note_imported(head.owner, time)
 
     def _last_until(self, device: str, time: int) -> tuple[int, bytes]:
@@ -139,6 +140,19 @@ class OldHeads:
         if start < end:
             record = self._thinned_until(device, end) or _Thinned(end, 0)
             self._database.set_value(_thinned_key(device, end), encode(replace(record, missed=start)))
+
+    def _shorten_missed(self, device: str, inserted: int) -> None:
+        """Let a period of missed heads begin after a head that was inserted into it, which has a record of its own."""
+        end = self._next_record_time(device, inserted + 1)
+        if end and (record := self._thinned_until(device, end)) and 0 < record.missed <= inserted:
+            self._database.set_value(_thinned_key(device, end), encode(replace(record, missed=inserted + 1)))
+
+    def _next_record_time(self, device: str, time: int) -> int | None:
+        """Return when the first head of a device arrived, from a Unix time on, that has a record; None if none has."""
+        sql = f"SELECT key {_UNDER} AND key >= ?2 ORDER BY key LIMIT 1"
+        for (key,) in self._database.rows(sql, _thinned_of(device), _thinned_key(device, time)):
+            return int(str(key)[-_DIGITS:])
+        return None
 
     def superseded_at(self, head: Head) -> int | None:
         """Return the Unix time until which a head was its device's newest; None if it still is, or is not kept."""
@@ -243,9 +257,7 @@ class OldHeads:
         arrivals = self._arrivals(_owner(owner))
         last = max((at for times in arrivals.values() for at in times if at < time), default=0)
         for device in arrivals:
-            sql = f"SELECT key {_UNDER} AND key >= ?2 ORDER BY key LIMIT 1"
-            for (key,) in self._database.rows(sql, _thinned_of(device), _thinned_key(device, time)):
-                end = int(str(key)[-_DIGITS:])
+            if end := self._next_record_time(device, time):
                 record = self._thinned_until(device, end) or _Thinned(end, 0)
                 device_id = bytes.fromhex(device.split()[-1])
                 if record.start < time:
