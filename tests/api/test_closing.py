@@ -128,7 +128,7 @@ def errors_of_collector(client):
 
 @pytest.mark.usefixtures("no_automatic_collection")
 @pytest.mark.parametrize("begin", [open_file, begin_listing])
-def test_the_collector_frees_a_reader_without_waiting_for_the_client(client, monkeypatch, begin):
+def test_garbage_collection_of_an_open_file_or_listing_does_not_wait_for_the_client(client, monkeypatch, begin):
     monkeypatch.setattr("capsa.api.blocking.thread._CLEANUP_SECONDS", None)
     with client:
         leave_to_collector(begin(client))
@@ -136,7 +136,7 @@ def test_the_collector_frees_a_reader_without_waiting_for_the_client(client, mon
 
 
 @pytest.mark.usefixtures("no_automatic_collection")
-def test_the_collector_waits_only_a_limited_time_for_a_download_to_stop(client, monkeypatch, tmp_path):
+def test_garbage_collection_of_an_unfinished_download_waits_only_a_limited_time(client, monkeypatch, tmp_path):
     monkeypatch.setattr("capsa.api.blocking.thread._CLEANUP_SECONDS", 0.01)
     with client:
         client.write("folder/one", b"1")
@@ -163,7 +163,7 @@ def test_a_download_has_stopped_once_the_program_has_left_its_loop(client, monke
         assert stopped
 
 
-def test_an_interrupt_of_a_download_reaches_the_program_unchanged(client, monkeypatch, tmp_path):
+def test_ctrl_c_during_a_download_raises_keyboard_interrupt(client, monkeypatch, tmp_path):
     has_begun, may_stop = threading.Event(), threading.Event()
     wait_for_result = Future.result
 
@@ -201,7 +201,7 @@ def test_a_file_that_opens_while_its_client_closes_can_only_be_closed(client, mo
         file.read()
 
 
-def test_a_closed_file_has_freed_its_buffers_before_the_next_call_returns(client, monkeypatch):
+def test_closing_a_file_closes_its_asynchronous_file_before_the_next_call_returns(client, monkeypatch):
     closed = []
 
     async def record(file):

@@ -45,7 +45,7 @@ def read_status(target: int | str | os.PathLike[str], *, follow: bool = True, fo
 
 
 def path_exists(path: str | os.PathLike[str]) -> bool:
-    """Whether a path leads to anything. Raises `OSError` if that is unknown, as on a failing or forbidden disk.
+    """Whether a path exists. Raises `OSError` if that is unknown, as on a failing disk or without permission.
 
     The methods of `Path` and the functions of `os.path` answer False after any error, so that a store which cannot be
     read would look empty. Call `os.path` only where an unreadable path may count as a missing one.
@@ -70,6 +70,7 @@ def is_symbolic_link(path: str | os.PathLike[str]) -> bool:
 
 def _file_type(path: str | os.PathLike[str], *, follow: bool = True) -> int | None:
     """Return the bits of a file's mode that give its type; None if there is no such file."""
+    # `read_status` is not used, because it would take a junction of Windows for a symbolic link.
     try:
         return stat.S_IFMT(os.stat(path, follow_symlinks=follow).st_mode)  # noqa: PTH116 - the path may be a string
     except OSError as error:

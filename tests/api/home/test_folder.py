@@ -129,7 +129,7 @@ def test_an_absent_home_says_how_to_make_one(tmp_path: Path) -> None:
 
 
 @pytest.mark.safety
-def test_a_data_directory_that_cannot_be_read_is_neither_absent_nor_empty(tmp_path, monkeypatch):
+def test_an_unreadable_data_directory_raises_instead_of_looking_missing_or_empty(tmp_path, monkeypatch):
     root = tmp_path / "home"
     (root / "store").mkdir(parents=True)
     disk, read_status = SystemDisk(root), os.stat

@@ -299,7 +299,7 @@ def test_a_thief_cannot_hide_a_thinned_head_by_signing_its_sequence_number_again
 
 
 @pytest.mark.parametrize("has_middle_head", [False, True])
-def test_imported_histories_miss_the_same_periods_in_any_order(has_middle_head):
+def test_the_gaps_in_a_history_do_not_depend_on_the_order_of_its_imports(has_middle_head):
     first, middle, last = chain_signed_at(NOW, NOW + 2 * DAY, NOW + 4 * DAY)
     superseded = {first.digest: NOW + 2 * DAY, middle.digest: NOW + 4 * DAY}
     rarely_updated = [(first, 0), (last, 6)]

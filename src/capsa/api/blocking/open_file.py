@@ -20,7 +20,11 @@ class RawStoredFile(io.RawIOBase):
     def __init__(
         self, what: str, file: AsyncStoredFile, thread: ClientThread, opened: Callable[[], ClientThread]
     ) -> None:
-        """Wrap the file that `thread` has opened as `what`. `opened` returns the client's thread after a fork."""
+        """Wrap an open file, whose reads run in the client's background thread, `thread`.
+
+        A forked process opens the file again. For that, `what` is the file's stored path or cap, and `opened` returns
+        the client's background thread in the current process.
+        """
         self._opened = opened
         self._what = what
         self._file = file

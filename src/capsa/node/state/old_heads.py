@@ -142,13 +142,17 @@ class OldHeads:
             self._database.set_value(_thinned_key(device, end), encode(replace(record, missed=start)))
 
     def _shorten_missed(self, device: str, inserted: int) -> None:
-        """Let a period of missed heads begin after a head that was inserted into it, which has a record of its own."""
+        """Shorten the period in which a device's heads were missed, because an import has supplied a head within it.
+
+        `inserted` is the Unix time of that head. The period now begins after that time. Whatever is still missing
+        before it is recorded with the inserted head.
+        """
         end = self._next_record_time(device, inserted + 1)
         if end and (record := self._thinned_until(device, end)) and 0 < record.missed <= inserted:
             self._database.set_value(_thinned_key(device, end), encode(replace(record, missed=inserted + 1)))
 
     def _next_record_time(self, device: str, time: int) -> int | None:
-        """Return when the first head of a device arrived, from a Unix time on, that has a record; None if none has."""
+        """Return the Unix time of a device's first record of thinned or missed heads at or after `time`, if any."""
         sql = f"SELECT key {_UNDER} AND key >= ?2 ORDER BY key LIMIT 1"
         for (key,) in self._database.rows(sql, _thinned_of(device), _thinned_key(device, time)):
             return int(str(key)[-_DIGITS:])
