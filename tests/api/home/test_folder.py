@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from capsa.api.home.folder import DataDirectory
+from capsa.api.home.folder import DataDirectory, _find_inaccessible
 from capsa.core.ids import to_base32
 from capsa.core.keys import DeviceKey, OwnerKeys
 from capsa.core.keystore.key_file import KdfCost, SealedKeystore
@@ -144,6 +144,22 @@ def test_an_unreadable_data_directory_raises_instead_of_looking_missing_or_empty
         DataDirectory.exists(root)
     with pytest.raises(PermissionError):
         disk.names("store")
+
+
+def test_a_folder_that_can_be_listed_but_not_entered_is_reported_as_inaccessible(tmp_path, monkeypatch):
+    (keys := tmp_path / "keys").mkdir()
+    (keys / "device").touch()
+    read_status = os.stat
+
+    def refuse_contents(path, **options):
+        if Path(path).parent == keys:
+            raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
+        return read_status(path, **options)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "stat", refuse_contents)
+        patch.setattr("capsa.api.home.folder.may_use", lambda path, write: False)
+        assert _find_inaccessible(tmp_path, ["keys"], write=False) == [keys]
 
 
 def test_a_home_that_was_not_finished_is_absent(tmp_path: Path) -> None:

@@ -16,7 +16,6 @@ from capsa.api.home.places import local, normalize_typed_path, users_home
 from capsa.errors import UsageError, from_os_error
 from capsa.platform.machine.drives import drive_roots, external_disks
 from capsa.platform.machine.paths import is_full_path, is_hidden
-from capsa.platform.status import is_directory
 from capsa.suppression import suppress_and_log
 
 _SHOWN_MAX: Final = 2000
@@ -78,5 +77,5 @@ def usual_folders() -> list[Path]:
     with suppress_and_log(Exception, reason="Without suggestions, the user can still choose any folder."):
         found = dict.fromkeys((platformdirs.user_pictures_path(), platformdirs.user_documents_path()))
         # If a standard folder was deleted, desktops report the user's home directory instead.
-        return [path for path in found if path != users_home() and is_directory(path)]
+        return [path for path in found if path != users_home() and os.path.isdir(path)]
     return []

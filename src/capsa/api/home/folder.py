@@ -627,12 +627,9 @@ def access_error(root: Path, barred: Sequence[Path], cause: OSError | None = Non
 
 def _find_inaccessible(root: Path, names: Sequence[str], *, write: bool) -> list[Path]:
     """Return the paths in and below the named entries for which this user lacks the required permission."""
-    return [
-        path
-        for name in names
-        for path in _walk_paths(root / name)
-        if not may_use(path, write=write) and path_exists(path)
-    ]
+    paths = (path for name in names for path in _walk_paths(root / name))
+    # A path that cannot be examined is left out, because its folder is in the result.
+    return [path for path in paths if not may_use(path, write=write) and os.path.exists(path)]
 
 
 def _walk_paths(path: Path) -> Iterator[Path]:

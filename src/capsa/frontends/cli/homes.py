@@ -83,6 +83,6 @@ def _expanded(typed: str) -> Path:
     folder = typed.partition("/")[0]
     if root == literal:
         raise HomeError(f"There is no user {literal.relative_to(Path.cwd()).parts[0][1:]!r}.", "Write the whole path.")
-    if path_exists(literal / "home.json") and not path_exists(root):
+    if os.path.exists(literal / "home.json") and not path_exists(root):
         raise HomeError(f"The data directory {typed} is in a folder named '{folder}'.", f"Move {literal} to {root}.")
     return root
