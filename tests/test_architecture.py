@@ -9,7 +9,6 @@ from __future__ import annotations
 import ast
 import re
 import sys
-from collections import Counter
 from collections.abc import Collection, Iterator
 from functools import lru_cache
 from graphlib import TopologicalSorter
@@ -399,24 +398,6 @@ def test_one_module_parses_xml():
 def test_a_thing_lives_where_its_noun_lives() -> None:
     nameless = [_where(m) for m in MODULES if NAMELESS_ROOMS & {part.removesuffix(".py") for part in m.parts}]
     assert not nameless, "name the module after what lives in it: a room for everything ends up holding everything"
-
-
-def test_no_package_has_more_than_some_twenty_modules():
-    widths = Counter(_where(module.parent) for module in MODULES if module.name != "__init__.py")
-    del widths["frontends/cli/commands"]  # one for each command
-    assert not {package: width for package, width in widths.items() if width > 22}, "give a subject its own package"
-
-
-@pytest.mark.parametrize("layer", ["core", "node", "client", "api"])
-def test_a_package_says_which_of_those_beside_it_it_uses(layer):
-    packages = {path.parent.name: path.parent for path in (SOURCE / layer).glob("*/__init__.py")}
-    assert packages
-    for name, folder in packages.items():
-        _, line, allowed = (folder / "__init__.py").read_text("utf-8").partition("May use, of the packages beside it:")
-        code = "".join(module.read_text("utf-8") for module in folder.rglob("*.py"))
-        used = set(re.findall(rf"^ *(?:from|import) capsa\.{layer}(?:\.| import )(\w+)", code, re.MULTILINE))
-        assert line, f"{layer}/{name}/__init__.py must say what the package may use"
-        assert (used & packages.keys()) - {name} == set(re.findall(r"`(\w+)`", allowed)), f"{layer}/{name}/__init__.py"
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,4 @@ A backup passes through these modules, in this order:
 sharing a stored path, `overlaps` keeps backups out of the folders that programs write to, and `mass_changes` notices
 when many files are deleted or changed. `history_import` imports older states of a folder, `progress` reports to other
 processes, and `target_bins` empties the bin of a target.
-
-May use, of the packages beside it: `copies`, `files`, `home`, `keystore`, `restore`, `snapshots`, `targets`.
 """

@@ -2,6 +2,4 @@
 
 Start with `client`. `methods` lists its methods, which `adapters` makes blocking. `thread` runs the event loop, and
 `open_file` is the file that `Client.open` returns.
-
-May use, of the packages beside it: `catalog`, `files`, `home`, `keystore`, `snapshots`.
 """

@@ -1,4 +1,1 @@
-"""Read the catalog of stored files: look up a path, list files, and report conflicts and unreadable catalogs.
-
-May use, of the packages beside it: `home`, `publications`.
-"""
+"""Read the catalog of stored files: look up a path, list files, and report conflicts and unreadable catalogs."""

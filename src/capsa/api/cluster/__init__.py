@@ -2,6 +2,4 @@
 
 `layout` knows its files and `processes` runs one node. `control` starts, stops and removes nodes, and `status` asks
 them. `temporary` is the cluster of a program, after which `reaper` cleans up if that program is killed.
-
-May use, of the packages beside it: `blocking`, `copies`, `home`, `keystore`.
 """

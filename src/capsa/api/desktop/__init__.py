@@ -5,7 +5,4 @@ computer's disk, and `backups` schedules backups, for which `passphrase` gives t
 `preferences` has the editable settings. `space` measures the local copy and the disks of targets, `deletions`
 frees space once the user has confirmed what is lost, and `exclusions` leaves large files out of a backup.
 `joining` moves this computer into a friend's network, by starting the `join_process`.
-
-May use, of the packages beside it: `backup`, `copies`, `files`, `health`, `home`, `keystore`, `members`,
-`network_change`, `publications`, `restore`, `snapshots`, `space`, `targets`.
 """

@@ -2,6 +2,4 @@
 
 `run` runs a drill, and `record` stores the results. `unattended` is the automatic drill, which `capsa.api.chores`
 starts.
-
-May use, of the packages beside it: `home`, `keystore`, `members`, `targets`.
 """

@@ -4,6 +4,4 @@ For a put, `sources` finds the files, `put_run` stores them, and `after_put` mir
 `content` accepts what programs pass to `write`.
 `shares` creates caps, and `album_copy` saves files that another member publishes or shares. `expired_past` detects
 earlier states that the bin can no longer restore, and `removed_shares` the caps that outlast the bin.
-
-May use, of the packages beside it: `catalog`, `home`, `keystore`, `members`, `publications`, `snapshots`, `targets`.
 """

@@ -2,7 +2,4 @@
 
 These modules gather facts from the node, and `capsa.core.health` evaluates them. `assessment` computes the health
 status, and `figures` the metrics. `warnings` is the table of stored warnings, which `acknowledgement` dismisses.
-
-May use, of the packages beside it: `backup`, `catalog`, `copies`, `drill`, `home`, `keystore`, `members`, `snapshots`,
-`targets`, `web`.
 """

@@ -1,4 +1,1 @@
-"""Manage the owner's keys: unlock them, change their passphrase, use the keychain, and make the recovery kit.
-
-May use, of the packages beside it: `home`, `members`.
-"""
+"""Manage the owner's keys: unlock them, change their passphrase, use the keychain, and make the recovery kit."""

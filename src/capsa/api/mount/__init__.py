@@ -3,6 +3,4 @@
 `volume` implements the operations on paths. `stats` provides file attributes, `snapshot_folders` the snapshots, and
 `spans` cached file content. `walk` prefetches listings, and `watchdog` aborts stalled requests. `mount_point` prepares
 the folder.
-
-May use, of the packages beside it: `home`, `restore`, `view`.
 """

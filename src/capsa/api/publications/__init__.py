@@ -1,4 +1,1 @@
-"""Publish folders for all members to read (`folders`), and update them after each change (`renewal`).
-
-May use, of the packages beside it: `home`, `snapshots`.
-"""
+"""Publish folders for all members to read (`folders`), and update them after each change (`renewal`)."""

@@ -5,6 +5,4 @@
 - `saved_files` backs up the files that a restore replaces.
 - `visits` waits for holders that are offline.
 - `removed_files` restores files from the bin.
-
-May use, of the packages beside it: `copies`, `files`, `home`, `snapshots`, `targets`.
 """

@@ -2,7 +2,5 @@
 
 `supervisor` runs beside the node, and starts a `scheduler` for the jobs in `capsa.toml`. The scheduler starts `run` in
 a child process for each job that is due. It learns of `changes` in watched folders from `watcher`, another child
-process. Running nodes of earlier releases start `run` and `watcher` by these names.
-
-May use, of the packages beside it: `backup`, `home`, `keystore`, `publications`, `snapshots`, `targets`, `thumbnails`.
+process. A running node of the previous release starts `run` and `watcher` by these names.
 """

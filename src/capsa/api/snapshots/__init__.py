@@ -4,6 +4,4 @@ Keep rules spare the snapshots that unfinished restores need (`restores`), and t
 were never restored (`late`). `given_up` prevents new snapshots of files whose snapshots the owner has forgotten on
 purpose. `borrowed` makes a new snapshot independent of other computers' data on a shared target. `share_notes`
 tells `bin empty` with locked keys whether any shared file or folder may have been removed.
-
-May use, of the packages beside it: `home`, `targets`.
 """

@@ -2,6 +2,4 @@
 
 `survey` sorts the stored versions by why they are kept, with the help of `exclusions`. `report` adds the bins, the
 local copies and other members' data, and ranks them. `reclamation` removes what the owner chooses.
-
-May use, of the packages beside it: `backup`, `copies`, `home`, `members`, `snapshots`, `targets`.
 """

@@ -7,6 +7,4 @@
 - `recovery` recovers from a target, and `other_stores` from the data directory or bucket of a node that is gone.
 - `inheritance` determines which data of revoked computers a target needs.
 - `disks` handles parity, bad sectors and FAT32.
-
-May use, of the packages beside it: `home`.
 """

@@ -7,6 +7,4 @@
 - `objects` serves S3, with exact names, metadata, versions and delete markers. `top_folders` implements buckets, and
   `uploads` implements multipart uploads.
 - `drive` serves WebDAV, with explicit folders. It builds on `tree`, which the mount uses too.
-
-May use, of the packages beside it: `backup`, `catalog`, `files`, `home`, `keystore`, `snapshots`.
 """

@@ -1,6 +1,4 @@
 """The bin: `listing` finds removed versions and their blocks, `restorer` claims and records them again.
 
 `shares` finds the removed versions that had been shared.
-
-May use, of the packages beside it: `catalog`, `claim`, `commit`, `files`, `listings`, `scan`.
 """

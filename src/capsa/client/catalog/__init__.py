@@ -1,6 +1,4 @@
 """Read the owner's catalog: `current` finds its heads, and `contents` reads its trees.
 
 `capsa.client.commit` writes it.
-
-May use, of the packages beside it: none.
 """

@@ -3,6 +3,4 @@
 `detector` compares a batch of files, `plan` decides what to do with each, and `backlog` combines the changes of several
 batches. `additions` finds what has changed in the catalog itself, and `findings` records which files belong in the
 snapshot.
-
-May use, of the packages beside it: `catalog`, `claim`, `commit`, `encode`, `scan`.
 """

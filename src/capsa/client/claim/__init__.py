@@ -2,6 +2,4 @@
 
 `signer` makes every claim, and `again` uses it to claim data that is already stored. `journal` records each claim
 before its first block is sent, so that the claims of a crashed process can be released.
-
-May use, of the packages beside it: `copies`, `files`, `scan`.
 """

@@ -5,6 +5,4 @@
 - `unclaimed` sends and claims the blocks of a group's files, within the limits of `budgets`.
 - `folds`, `forks` and `salvage` merge the entries of other catalogs into this computer's catalog.
 - `holders` decides whether a write that promises a copy outside this computer may proceed.
-
-May use, of the packages beside it: `catalog`, `claim`, `copies`, `scan`.
 """

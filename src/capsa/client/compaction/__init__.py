@@ -1,7 +1,4 @@
 """Compaction: `survey` finds the packs that are mostly unused, and `compactor` moves their live data to new packs.
 
 `conflicts` resolves what other computers did with those versions meanwhile. `estimate` updates a survey for `du`.
-
-May use, of the packages beside it: `bin`, `catalog`, `claim`, `commit`, `copies`, `encode`, `files`, `listings`,
-`needs`, `puts`, `scan`, `snapshots`.
 """

@@ -2,6 +2,4 @@
 
 `counts` is quick, and asks the local node; `verification` has the members prove all blocks. `replication` checks that
 one claim can replace another. `targets` has the node update this computer's disks and buckets.
-
-May use, of the packages beside it: `catalog`, `files`.
 """

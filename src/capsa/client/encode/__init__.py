@@ -6,6 +6,4 @@
 - `whole_file` encodes a file that a program has in memory, within the budgets of `shared_writes`.
 - `pack_rules` has the rules by which both `pack_writer` and `whole_file` pack a file.
 - `local_copy_dropper` drops local copies, and `roots` reads and rewrites the root pages of files.
-
-May use, of the packages beside it: `catalog`, `claim`, `commit`, `copies`, `files`, `needs`, `scan`.
 """

@@ -2,6 +2,4 @@
 
 `patch` writes a listing incrementally from its predecessor, which is the last stage of a backup. `snapshots` and
 `publications` find the existing listings, and `pages` reads many listings together.
-
-May use, of the packages beside it: `catalog`, `commit`, `copies`, `files`.
 """

@@ -6,7 +6,4 @@
 - `renewal` claims needed data again whose claims were lost or released.
 - `settings` stores each computer's schedule in the catalog.
 - `checkpoints` records which backups of a watched folder have finished between snapshots.
-
-May use, of the packages beside it: `bin`, `catalog`, `claim`, `commit`, `copies`, `encode`, `files`, `listings`,
-`needs`, `puts`, `scan`.
 """

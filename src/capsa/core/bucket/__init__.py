@@ -3,6 +3,4 @@
 `objects` defines the stored objects, `writers` decides which process may write, and `budget` limits the cost of
 scrubbing and compaction. `network_state` stores the members and catalog heads, for a recovery from the bucket alone.
 `credential_files` parses access keys.
-
-May use, of the packages beside it: `store`.
 """

@@ -6,6 +6,4 @@ paths that currently exist.
 
 Nothing here does I/O. A function that needs pages is a `Steps` generator: it yields a reference to a page, is sent that
 page, and finally returns its result.
-
-May use, of the packages beside it: `files`, `members`, `text`.
 """

@@ -1,6 +1,4 @@
 """The messages between capsa's commands and the local node, over `control.sock`. `commands` lists them all.
 
 docs/specifications/control-socket.md documents each message.
-
-May use, of the packages beside it: `bucket`, `catalog`, `copies`, `gossip`, `members`, `peers`.
 """

@@ -9,6 +9,4 @@
 - `outlook`: messages that explain what missing copies are waiting for.
 - `repair_plan`: the steps of `verify` and `repair`. `reconciliation`: when an orphaned claim may be released.
 - `offload`, `departure`: the rules and messages for files without a local copy, and for a node that leaves.
-
-May use, of the packages beside it: `files`, `members`, `peers`.
 """

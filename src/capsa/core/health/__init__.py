@@ -6,7 +6,4 @@
 `totals` adds up the figures of the owner's computers. `parity` reports the bad sectors of targets, and `fat32` the
 limit of that file system. `desertion` decides when to offer going on without the other members, and `departures`
 reports the members who have left.
-
-May use, of the packages beside it: `backup`, `catalog`, `control`, `copies`, `files`, `gossip`, `keystore`, `members`,
-`peers`, `snapshots`, `store`, `targets`, `text`.
 """

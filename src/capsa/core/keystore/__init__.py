@@ -1,4 +1,1 @@
-"""An owner's secret: on the disk (`key_file`), as a `recovery_phrase`, and on the printed `kit`.
-
-May use, of the packages beside it: `members`, `text`.
-"""
+"""An owner's secret: on the disk (`key_file`), as a `recovery_phrase`, and on the printed `kit`."""

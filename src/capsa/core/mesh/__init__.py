@@ -1,4 +1,1 @@
-"""The pure part of `capsa.net.Peer`: its `messages`, the signed `records` of peers, and the `directory` of those.
-
-May use, of the packages beside it: `members`.
-"""
+"""The pure part of `capsa.net.Peer`: its `messages`, the signed `records` of peers, and the `directory` of those."""

@@ -1,4 +1,1 @@
-"""Other nodes: which are alive (`failure_detector`), where they answer, and how reliable they were.
-
-May use, of the packages beside it: `members`.
-"""
+"""Other nodes: which are alive (`failure_detector`), where they answer, and how reliable they were."""

@@ -1,4 +1,1 @@
-"""Search by name: `patterns`, the `lines` of an index that the catalog can rebuild, and their `selection`.
-
-May use, of the packages beside it: `catalog`, `files`.
-"""
+"""Search by name: `patterns`, the `lines` of an index that the catalog can rebuild, and their `selection`."""

@@ -2,6 +2,4 @@
 
 `segments` is the format of its files. `collection` and `former_members` decide what is deleted, `compaction` and
 `scrub` what is rewritten or read again, `owner_limits` and `free_space` what is refused.
-
-May use, of the packages beside it: `members`, `text`.
 """

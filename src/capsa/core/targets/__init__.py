@@ -8,6 +8,4 @@
 - `sidecars` is the format of parity, `raid6` is its arithmetic, and `corrections` counts the corrected bad sectors.
 - `typed_places`, `sftp_location` and `rclone_location` parse locations, and `restic_location` translates restic's.
 - `skipped` reports unusable files.
-
-May use, of the packages beside it: `backup`, `bucket`, `catalog`, `control`, `files`, `members`, `text`.
 """

@@ -1,4 +1,1 @@
-"""Text that people type and read: sizes, durations, times, ranges, and the `armour` of caps and invites.
-
-May use, of the packages beside it: none.
-"""
+"""Text that people type and read: sizes, durations, times, ranges, and the `armour` of caps and invites."""

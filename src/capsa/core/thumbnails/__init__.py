@@ -1,4 +1,1 @@
-"""Thumbnails: which `pictures` get one and what one is, and the `references` by which readers find them.
-
-May use, of the packages beside it: `catalog`, `files`.
-"""
+"""Thumbnails: which `pictures` get one and what one is, and the `references` by which readers find them."""

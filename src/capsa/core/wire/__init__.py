@@ -1,4 +1,1 @@
-"""Bytes on a connection: a message in its `envelope`, cut into `frames`, encrypted as `records`.
-
-May use, of the packages beside it: none.
-"""
+"""Bytes on a connection: a message in its `envelope`, cut into `frames`, encrypted as `records`."""

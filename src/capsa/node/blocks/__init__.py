@@ -2,6 +2,4 @@
 
 `sender` uploads and `fetcher` downloads blocks, and `placement` ranks the nodes for both. `arrivals` stores and
 forwards the blocks of a running put, `transfers` counts the traffic, and `pause` suspends background transfers.
-
-May use, of the packages beside it: `members`, `peers`, `state`.
 """

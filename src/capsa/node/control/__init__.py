@@ -1,4 +1,1 @@
-"""Handle the requests of local commands. `server` dispatches each request to the module for its subject.
-
-May use, of the packages beside it: `blocks`, `copies`, `members`, `peers`, `state`, `store`, `targets`.
-"""
+"""Handle the requests of local commands. `server` dispatches each request to the module for its subject."""

@@ -16,6 +16,4 @@ background jobs build on these two, and only select the claim parts to work on:
 restored from a backup. This node also takes over the claims of its owner's revoked computers: `inheritance_search`
 finds them, and `inheritance` tracks their copies. `census` monitors the claims of the owner's other computers.
 `last_count` stores the result of the last comparison of all these claims with the catalog.
-
-May use, of the packages beside it: `blocks`, `peers`, `state`.
 """

@@ -1,4 +1,1 @@
-"""Members: what this node knows of them (`membership`), how it admits them, and the network's `secrets`.
-
-May use, of the packages beside it: `state`.
-"""
+"""Members: what this node knows of them (`membership`), how it admits them, and the network's `secrets`."""

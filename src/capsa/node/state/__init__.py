@@ -2,6 +2,4 @@
 
 `tables` opens the database, and gives access to the tables of the other modules. `pieces` is a separate database with
 the commands' deduplication cache. That cache and the fingerprints of files both use `buffered_table`.
-
-May use, of the packages beside it: none.
 """

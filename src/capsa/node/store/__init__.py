@@ -5,6 +5,4 @@
 - A store in a bucket: `outages` takes the node offline while that is down, and `network_state` keeps the members and
   heads there.
 - Limits: `owner_limits` refuses blocks, and `page_allowance` takes catalog pages in spite of that.
-
-May use, of the packages beside it: `blocks`, `copies`, `members`, `state`.
 """

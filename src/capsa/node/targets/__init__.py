@@ -12,6 +12,4 @@ block store under its own *prefix*, and writes *states*: manifest files that lis
 - `recovered` records which computers' data was recovered, and `borrowed` keeps new data independent of that data.
 - `observations` keeps a target's faults until they have ended, and `unreadable` replaces objects that cannot be read.
 - `parity_records` records bad sectors, and `parity_upkeep` rewrites corrected files and adds missing parity.
-
-May use, of the packages beside it: `blocks`, `copies`, `members`, `state`.
 """

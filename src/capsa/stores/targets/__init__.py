@@ -8,6 +8,4 @@
 - `tier` lets the local store account for blocks that exist only on a target.
 - `shared_reads` reads such a block only once for all who ask for it at the same time.
 - `parity` writes parity files and spare states, and `correction` uses the parity files to repair reads.
-
-May use, of the packages beside it: `bucket`, `recovery`, `tables`, `wrappers`.
 """
