@@ -39,7 +39,6 @@ PUBLIC = {
         NotMemberError OverstrainedError ProtocolError RefusedError SignatureError SurpriseError UnknownKindError
         UnreachableError UsageError from_os_error from_wire leading without_secrets
     """,
-    "capsa.faces.fsspec.filesystem": "CapsaFileSystem",
     "capsa.net": (
         "CallbackListener Connection IncomingMessage Listener Peer PeerEvent Receiver ReceiverFactory RemotePeer "
         "Stream StreamConnection TlsFiles Transport"
@@ -49,7 +48,6 @@ PUBLIC = {
     "capsa.net.pool": "Pool",
     "capsa.net.transports.tcp": "TcpTransport",
     "capsa.runtime": "Clock Entropy Lane TaskOwner Workers wait_uncancelled",
-    "capsa.seams": "Clock Entropy Lane Workers",
     "capsa.stores.base": "BlockStore COLLECTED_MAX PENDING_RENEWED_SECONDS PENDING_SECONDS Scrubbed StoreStats",
     "capsa.stores.disk": "Disk DiskFile FileStatus ReadableFile SystemDisk SystemFile",
     "capsa.testing.sessions": "SESSION_CHECKS",

@@ -48,9 +48,6 @@ class _Line:
         self.sent += sum(_AROUND + len(self._codec.encode(Type.REPLY, 1, one, 0)) for one in (message, answer))
         return answer
 
-    def can(self, node: NodeId, feature: str) -> bool:
-        return True
-
 
 class _Home:
     """The claim parts of a home, all of whose blocks the holder should have."""
@@ -94,7 +91,7 @@ async def _compare(folder: Path, blocks: int) -> None:
     line, home = _Line(holder), _Home(disk.database("state.db", durable=False))
     comparing = InventoryComparer(
         _context(home),
-        cast(Any, SimpleNamespace(links=line, features=line)),
+        cast(Any, SimpleNamespace(links=line)),
         rate=math.inf,
     )
     for step in ("first", "unchanged", "one block lost"):

@@ -98,7 +98,7 @@ def tree(folder: Path, setup: Setup) -> Iterator[Row]:
         inputs.change_tree(source, 0)
         for copy in copies:
             (copy / "net").rename(copy / "network")
-        yield stored("tree, 1 % changed, a folder renamed", third := systems.backup(source, "--meant"), 2.5)
+        yield stored("tree, 1 % changed, a folder renamed", third := systems.backup(source, "--acknowledge"), 2.5)
         yield cpu("tree, 1 % changed, a folder renamed", third)
 
         compacted = systems.capsa.compact()
@@ -363,7 +363,7 @@ def year(folder: Path, setup: Setup) -> Iterator[Row]:
     with capsa(folder / "year", place) as nodes:
         digests = []
         for night in nights():
-            nodes.run_backup(source, "--meant")
+            nodes.run_backup(source, "--acknowledge")
             digests.append(inputs.digest(source))
             if night % 7 == 6 or night == setup.nights - 1:
                 nodes.owner.home.run("--quiet", "forget", *_RULES)
@@ -379,7 +379,7 @@ def year(folder: Path, setup: Setup) -> Iterator[Row]:
     with capsa(folder / "fresh", place) as nodes:
         for night in nights():
             if night in kept:
-                nodes.run_backup(source, "--meant")
+                nodes.run_backup(source, "--acknowledge")
         needed = nodes.held()
     for what, (room, packs) in rooms.items():
         figures = {"capsa": room / 1e6, "needed": needed / 1e6}

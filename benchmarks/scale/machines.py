@@ -170,7 +170,7 @@ class Network:
                 if node != machine.node:
                     machine.table.learn(node, values, self.now)
                     machine.table.heard(node, self.now)
-                    machine.table.able(node)
+                    machine.table.allow_probing(node)
             machine.compared = records.keys() - {machine.node}
         nodes = list(self.machines)
         for machine in self.machines.values():
@@ -290,7 +290,7 @@ class Network:
 
     def _hear(self, machine: Machine, other: Machine, rumours: tuple[Rumour, ...]) -> None:
         machine.table.heard(other.node, self.now)
-        machine.table.able(other.node)
+        machine.table.allow_probing(other.node)
         if rumours:
             machine.table.take(machine.table.news(rumours), self.now)
 

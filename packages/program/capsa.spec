@@ -7,13 +7,10 @@ import sys
 
 from PyInstaller.utils.hooks import collect_all, collect_submodules, copy_metadata
 
-# These modules are packed under their place in `capsa.compat`. PyInstaller would report the former names as missing.
-FORMER_NAMES = ("capsa.api.keeping", "capsa.faces", "capsa.seams")
-
 
 def is_wanted(name: str) -> bool:
     """Leave out what only other Python programs can use."""
-    return not name.startswith(("capsa.testing", "capsa.frontends.fsspec", "capsa.compat.faces", *FORMER_NAMES))
+    return not name.startswith(("capsa.testing", "capsa.frontends.fsspec"))
 
 
 data, libraries, modules = [], [], []

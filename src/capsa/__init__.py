@@ -10,15 +10,11 @@ The full Python API is in `capsa.api`, and the exceptions are in `capsa.errors`.
 
 from __future__ import annotations
 
-import os
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from capsa.api import AsyncClient, Client, create_home, join, local_cluster, recover, run_node
     from capsa.version import __version__
-
-# Python finds the module names of earlier releases in `capsa.compat`. Importing pathlib would slow down the start.
-__path__.append(os.path.join(__path__[0], "compat"))  # noqa: PTH118
 
 __all__ = ["AsyncClient", "Client", "__version__", "create_home", "join", "local_cluster", "recover", "run_node"]
 

@@ -324,8 +324,7 @@ def test_import_capsa_imports_nothing_else() -> None:
     assert done.stdout.strip() == "[]"
 
 
-@pytest.mark.parametrize("keyword", ["frontends", "faces"])
-async def test_a_frontend_lives_as_long_as_the_node(root: Path, keyword: str) -> None:
+async def test_a_frontend_lives_as_long_as_the_node(root: Path) -> None:
     seen: list[str] = []
 
     async def frontend(home: capsa.AsyncClient) -> None:
@@ -333,7 +332,7 @@ async def test_a_frontend_lives_as_long_as_the_node(root: Path, keyword: str) ->
         raise InterruptedError
 
     with pytest.raises(InterruptedError):
-        await capsa.run_node(root, listen=["tcp://127.0.0.1:0"], capacity="1GB", **{keyword: [frontend]})
+        await capsa.run_node(root, listen=["tcp://127.0.0.1:0"], capacity="1GB", frontends=[frontend])
     assert seen == ["alone"]
 
 

@@ -91,5 +91,6 @@ async def test_an_older_node_is_told_of_in_one_sentence() -> None:
         async def call(self, message: Message, payload: object = (), *, timeout: float) -> Reply:
             raise UnknownKindError("This kind of message (170) is not known here.")
 
-    with pytest.raises(UnknownKindError, match="The running node is older than this command"):
+    with pytest.raises(UnknownKindError, match="The running node is an older version") as caught:
         await over(Older(losses=0, seconds=0), patience=0.0).ask(Greet(), Done)
+    assert "capsa restart" in caught.value.hint

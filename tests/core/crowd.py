@@ -37,7 +37,7 @@ class Crowd:
             for other in self.nodes:
                 if other != node:
                     table.heard(other, self.now)
-                    table.able(other)
+                    table.allow_probing(other)
 
     def record(self, node: NodeId, incarnation: int = 1) -> NodeRecord:
         return NodeRecord(self.owner[node], ("tcp://192.0.2.1:1",), 1, 1, "", False, incarnation, "")
@@ -53,7 +53,7 @@ class Crowd:
         if not self.arrives(one, other):
             return False
         self.tables[other].heard(one, self.now)
-        self.tables[other].able(one)
+        self.tables[other].allow_probing(one)
         self.tables[other].take(rumours, self.now)
         return True
 

@@ -113,11 +113,3 @@ def test_news_fits_a_message_though_it_came_in_other_fields() -> None:
     learned = gossip.absorb(over_the_wire(Sync(statements=tuple(oaths[:600]), heads=tuple(oaths[600:]))))
     assert len(learned.statements) > LIST_MAX
     assert len(over_the_wire(learned.news()).statements) == LIST_MAX
-
-
-def test_a_node_of_the_first_release_is_not_sent_again_what_it_ignores() -> None:
-    gossip = node()
-    gossip.absorb(Sync(statements=tuple(MEMBERSHIP), others=(*UNREAD, *GROWN, LARGE)))
-    empty = node().offer()
-    assert gossip.answer(empty).others
-    assert gossip.answer(replace(empty, others=None)).others == ()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 import pytest
 
@@ -11,7 +11,7 @@ from capsa.core.members.secrets import SECRET_MESSAGES, GetSecrets, Secrets
 from capsa.core.messages import Message, Ping, Pong
 from capsa.errors import NotMemberError
 from capsa.net.base import Transport
-from capsa.net.identity import Peer, SharedSecret, Standing
+from capsa.net.identity import Peer, SharedSecret
 from capsa.net.noise import Handshake, secret_of
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
@@ -30,19 +30,15 @@ SECRETS = [bytes([number]) * 32 for number in range(9)]
 
 
 class Several(SharedSecret):
-    """Knows several secrets, the newest first; `ended` ones open no session."""
+    """Knows several secrets, the newest first."""
 
-    def __init__(self, key: DeviceKey, secrets: Sequence[bytes], ended: Collection[bytes] = ()) -> None:
+    def __init__(self, key: DeviceKey, secrets: Sequence[bytes]) -> None:
         super().__init__(key, NETWORK, secrets[0])
         self.known = tuple(secrets)
-        self.ended = ended
 
     @property
     def secrets(self) -> Sequence[bytes]:
         return self.known
-
-    def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-        return Standing.ENDED if secret in self.ended else Standing.CURRENT
 
 
 class Counting(MemoryNetwork):
@@ -55,8 +51,8 @@ class Counting(MemoryNetwork):
         return await super().dial(address, receiver)
 
 
-def make(name: str, transport: Transport, secrets: Sequence[bytes], ended: Collection[bytes] = ()) -> Pool:
-    identity = Several(device(name), secrets, ended)
+def make(name: str, transport: Transport, secrets: Sequence[bytes]) -> Pool:
+    identity = Several(device(name), secrets)
     return Pool({transport.scheme: transport}, identity, echo, entropy=CountedEntropy(name), messages=MESSAGES)
 
 
@@ -98,19 +94,16 @@ def test_a_dialler_finds_the_secret_that_the_other_side_knows_and_begins_with_it
     run(test())
 
 
-def test_a_listener_answers_to_any_secret_that_it_knows_until_its_time_is_over() -> None:
+def test_a_listener_answers_to_any_secret_that_it_knows() -> None:
     async def test() -> None:
         transport = Counting()
-        far = make("far", transport, SECRETS, ended=SECRETS[5:])
+        far = make("far", transport, SECRETS)
         nears = [make(f"near {number}", transport, [secret]) for number, secret in enumerate(SECRETS)]
         async with running(far, *nears):
             address = (await far.listen("memory://far")).address
-            for near in nears[:5]:
+            for near in nears:
                 assert (await (await near.dial(address)).call(Ping(1), timeout=5)).body == Pong(1)
-            for near in nears[5:]:
-                with pytest.raises(NotMemberError, match="secret"):
-                    await near.dial(address)
-            assert len(far.sessions) == 5
+            assert len(far.sessions) == len(SECRETS)
 
     run(test())
 
@@ -136,8 +129,8 @@ async def test_an_older_secret_is_tried_over_every_transport(transport: Transpor
 class Renewing(Several):
     """Takes new secrets, and expects that of others."""
 
-    def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-        return Standing.CURRENT if secret == self.known[0] else Standing.OUTDATED
+    def is_superseded(self, secret: bytes) -> bool:
+        return secret != self.known[0]
 
     def hear_secret(self, peer: Peer, secret: bytes) -> None:
         self.known = (secret, *self.known)
@@ -188,8 +181,8 @@ def test_who_is_revoked_between_its_proof_and_its_greeting_gets_no_secret() -> N
         def is_member(self, peer: Peer) -> bool:
             return False
 
-        def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-            return Standing.OUTDATED
+        def is_superseded(self, secret: bytes) -> bool:
+            return True
 
     async def answer(session: Session, message: Message, payload: memoryview) -> Answer:
         pytest.fail(f"got {message}")

@@ -15,6 +15,7 @@ import apsw
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, NodeId
+from capsa.core.members.features import ABILITIES
 from capsa.core.members.secrets import SECRET_MESSAGES
 from capsa.core.members.statements import NodeRecord, record
 from capsa.core.messages import (
@@ -31,7 +32,7 @@ from capsa.core.messages import (
     Pong,
     Sync,
 )
-from capsa.core.peers.rumours import PROBE_MESSAGES
+from capsa.core.peers.rumours import PROBE_MESSAGES, ProbePing, ProbePong
 from capsa.core.publications import PUBLICATION_MESSAGES
 from capsa.core.signatures import encode_signed
 from capsa.errors import NotFoundError
@@ -66,7 +67,9 @@ class Liar:
         self._members = members_of(self.config, state=self._state, workers=self._workers)
         identity = first_identity(self.config, self._members, SystemClock())
         messages = (*PEER_MESSAGES, *SECRET_MESSAGES, *PROBE_MESSAGES, *PUBLICATION_MESSAGES)
-        self.pool = Pool({"tcp": transport}, identity, self._handle, entropy=SystemEntropy(), messages=messages)
+        self.pool = Pool(
+            {"tcp": transport}, identity, self._handle, entropy=SystemEntropy(), messages=messages, features=ABILITIES
+        )
 
     @property
     def node(self) -> NodeId:
@@ -75,6 +78,8 @@ class Liar:
     async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
         if isinstance(message, Ping):
             return Pong(), ()
+        if isinstance(message, ProbePing):
+            return ProbePong(), ()
         if isinstance(message, Sync):
             await self._members.absorb(message)
             return self._members.gossip.answer(message), ()

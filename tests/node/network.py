@@ -46,6 +46,7 @@ from capsa.node.control.server import Shutdown
 from capsa.node.settings import NodeConfig, Timing
 from capsa.runtime import Clock
 from capsa.stores.disk import Disk, SystemDisk
+from capsa.testing.world.places import SimPlaces
 from tests.homes import owner_keys
 
 SMALL = Shape(chunk_size=4096, fanout=8, inline_max=256)
@@ -276,6 +277,7 @@ class Network:
             clock=SystemClock(),
             entropy=SystemEntropy(),
             workers=workers,
+            places=SimPlaces(),
             discovery=discovery,
             router=link,
             probe=probe,

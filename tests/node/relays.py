@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from capsa.core.ids import NodeId
-from capsa.core.members.features import RELAY, RELAYED
+from capsa.core.members.features import RELAY
 from capsa.core.messages import Hello, Message
 from capsa.core.peers.relays import RELAY_MESSAGES, RelayAddress
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory, Transport
@@ -65,7 +65,7 @@ class Member:
 
 @asynccontextmanager
 async def members(
-    transport: Transport, address: str, names: str, *, limit: int = LIMIT, features: Sequence[str] = (RELAYED, RELAY)
+    transport: Transport, address: str, names: str, *, limit: int = LIMIT, features: Sequence[str] = (RELAY,)
 ) -> AsyncIterator[list[Member]]:
     """Members of whom the first listens and accepts the others, who do not listen."""
     cast = [Member(name, transport, limit=limit, features=features) for name in names]

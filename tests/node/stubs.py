@@ -7,7 +7,6 @@ from typing import Any
 
 from capsa.api.runtime import SystemClock
 from capsa.core.members.choices import CopyRule
-from capsa.net.identity import Standing
 from capsa.node.context import NodeContext
 from capsa.node.members.identity import Identity
 from capsa.node.members.membership import Members
@@ -37,6 +36,6 @@ def members_of(config: Any, *, state: Any, workers: Any) -> Members:
 def first_identity(config: Any, members: Members, clock: Any) -> Identity:
     """Return the identity of a node that knows only the secret that its home was made with."""
     secrets: Any = SimpleNamespace(
-        all=(config.secret,), standing=lambda secret, features: Standing.CURRENT, hear=lambda peer, secret: None
+        all=(config.secret,), is_superseded=lambda secret: False, hear=lambda peer, secret: None
     )
     return Identity(stub_context(config, clock=clock), members, secrets)

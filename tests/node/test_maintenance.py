@@ -39,7 +39,7 @@ class Laptop:
 
     def back_up(self, *days):
         for day in days:
-            self.on(day, "backup", self.docs, "--keep-last", 1, "--meant")
+            self.on(day, "backup", self.docs, "--keep-last", 1, "--acknowledge")
 
     def remove_film(self, day):
         (self.docs / "film").unlink()

@@ -1,4 +1,4 @@
-"""A network in which one member's node is of another version: nobody is held up, and all know for whom to wait."""
+"""A network in which one member's node is of a later version, and holds nobody up."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from blake3 import blake3
 from capsa.core.catalog.heads import Head
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members import statements as st
-from capsa.core.members.features import FEATURES
 from capsa.core.messages import Claim, Claimed, GetPart, Ping, Pong, Put, Release, Released, Sync
 from capsa.core.signatures import encode_signed, sign
 from capsa.errors import CapsaError, FormatError, NotMemberError
@@ -92,27 +91,6 @@ async def test_claims_of_a_later_version_are_kept_as_they_came_and_end_as_others
         release = sign(owner.signing, "release", home, msgspec.msgpack.encode([1, claim, "further"]))
         await eve.ask("ann", Release(encode_signed(release)), Released)
         assert await eve.proven("ann", [name]) == 0
-
-
-@pytest.mark.gate
-async def test_who_cannot_read_newer_forms_is_named_until_it_says_that_it_can(tmp_path: Path) -> None:
-    async with live(tmp_path, "ann bob") as network, network.client("ann") as ann:
-
-        async def waited_for() -> list[str]:
-            return [one.name for one in (await ann.status()).outdated]
-
-        async def for_nobody() -> bool:
-            return await waited_for() == []
-
-        await until(for_nobody)
-        async with lying(network, "eve") as eve:  # her hello names no features, as that of capsa 0.1.0
-            assert await waited_for() == ["eve"]
-            signed = st.sign_features(eve.config.device, eve.config.network, names=FEATURES, created=2**40)
-            await eve.ask("ann", Sync(statements=(encode_signed(signed),)), Sync)
-            assert await waited_for() == ["eve"]  # who is there has the last word
-        await until(for_nobody)
-        await network.down("bob")
-        assert await waited_for() == []
 
 
 @pytest.mark.full

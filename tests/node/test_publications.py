@@ -8,16 +8,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.core.catalog.pages import PageRef
 from capsa.core.control.members import PublishStatements, StatementsPublished
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.members import statements as st
-from capsa.core.members.features import PUBLICATIONS
-from capsa.core.messages import PEER_MESSAGES, Hello, Message
-from capsa.core.peers.rumours import PROBE_MESSAGES
+from capsa.core.messages import Message
 from capsa.core.publications import (
-    PUBLICATION_MESSAGES,
     ComparePublications,
     Folder,
     ListPublications,
@@ -34,29 +30,10 @@ from capsa.core.publications import (
 )
 from capsa.core.signatures import encode_signed
 from capsa.errors import IntegrityError, RefusedError
-from capsa.net.base import Transport
-from capsa.net.pool import VERSION, Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from tests.node.liar import Liar, Lie, lying
+from tests.node.liar import lying
 from tests.node.network import FAST, PATIENCE_SECONDS, Client, Network, live, secret_of, until
-from tests.node.stubs import first_identity
-
-
-class Keeper(Liar):
-    """A liar who says that it keeps publications, so that others ask it for them."""
-
-    def __init__(self, network: Network, name: str, lie: Lie, transport: Transport) -> None:
-        super().__init__(network, name, lie, transport)
-        hello = Hello(VERSION, time.time(), bytes(16), (PUBLICATIONS,))
-        identity = first_identity(self.config, self._members, SystemClock())
-        messages = (*PEER_MESSAGES, *PROBE_MESSAGES, *PUBLICATION_MESSAGES)
-        self.pool = Pool(
-            *({"tcp": transport}, identity, self._handle),
-            entropy=SystemEntropy(),
-            messages=messages,
-            greet=lambda session: hello,
-        )
 
 
 def sign(network: Network, owner: str, *names: str, number: int = 1, device: str = "") -> SignedPublication:
@@ -171,7 +148,7 @@ async def test_a_liar_can_neither_forge_nor_bring_back_a_publication(tmp_path: P
                 return PublicationNames(same=False, digests=(old.digest, secret_of("nothing"))), ()
             return Publications((old.signed, b"no publication", forged)), ()
 
-        async with lying(network, "eve", lie, kind=Keeper) as eve:
+        async with lying(network, "eve", lie) as eve:
             session = await eve.session("ann")
             with pytest.raises(IntegrityError):
                 await session.call(TradePublications(values=(forged,)), timeout=10)

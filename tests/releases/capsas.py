@@ -29,7 +29,9 @@ COMMITS: Final = {
     "0.5.0": "b49ea53a4459a2c51c5affd50e6b625273864bb4",
     "0.6.0": "c8448c0e6219f11a1c7ee7050fb89736cf2706e4",
 }
-"""The releases: every later capsa opens their homes, and works in one network with their nodes."""
+"""The releases: every later capsa opens their data directories."""
+PREVIOUS: Final = "0.6.0"
+"""The only release whose nodes and commands work beside today's."""
 FIRST: Final = "0.1.0"
 BEFORE_PACKS: Final = ("0.1.0", "0.2.0")
 """The releases that cannot read packs. They also lack backups, drills, S3 and port mapping."""

@@ -14,15 +14,15 @@ import pytest
 
 from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.homes import stop_all
-from tests.releases.capsas import COMMITS, TODAY, Capsa, released, until
+from tests.releases.capsas import PREVIOUS, TODAY, Capsa, released, until
 
 FILE_SIZE: Final = 2_500_000
 """Three chunks."""
 
 
-@pytest.fixture(scope="module", params=COMMITS)
-def old(request: pytest.FixtureRequest) -> Capsa:
-    return released(request.param)
+@pytest.fixture(scope="module")
+def old() -> Capsa:
+    return released(PREVIOUS)
 
 
 class Network:
@@ -44,6 +44,14 @@ class Network:
 
     def stop(self, name: str) -> None:
         self.nodes.pop(name).stop()
+
+    def upgrade(self, *names: str) -> None:
+        """Stop these nodes, and then start them again with today's capsa."""
+        for name in names:
+            self.stop(name)
+        for name in names:
+            self.capsas[name] = TODAY
+            self.up(name)
 
     def join(self, name: str, capsa: Capsa, *, host: str) -> None:
         """Let a new member in by an invite of `host`, and start its node."""
@@ -75,20 +83,13 @@ class Network:
         return sum(node["state"] == "alive" for node in nodes) == len(self.nodes)
 
 
-def forgo_packs(home: Path) -> None:
-    """Have a new home of today write only what a released computer of its owner can read, should one come later."""
-    (home / "capsa.toml").write_text('packs = "no"\n')
-
-
 @contextmanager
-def mixed_network(folder: Path, one: Capsa, other: Capsa, *, packs: bool = True) -> Iterator[Network]:
+def mixed_network(folder: Path, one: Capsa, other: Capsa) -> Iterator[Network]:
     """Ann and Cleo run `one` capsa, and Ben the `other`: each has been invited by a node of the version it lacks."""
     network = Network(folder)
     try:
         network.capsas["ann"] = one
         network.phrase = network.ask("ann", "init", "--name", "Ann", "--copies", "2")["phrase"]
-        if not packs and one.name == TODAY.name:
-            forgo_packs(folder / "ann")
         network.up("ann")
         network.join("ben", other, host="ann")
         network.join("cleo", one, host="ben")

@@ -1,28 +1,12 @@
-"""Today's questions about the router and the pause, to the running node of a release."""
+"""A paused node of today beside the nodes of the previous release."""
 
 from __future__ import annotations
 
 import pytest
 
-from capsa import AsyncClient
-from capsa.api.home.settings import read_settings
-from capsa.errors import UnknownKindError
 from tests.machines import battery, write_supplies
-from tests.releases.capsas import BEFORE_PACKS, TODAY_IN_PROCESSES, Capsa, until
+from tests.releases.capsas import Capsa, until
 from tests.releases.networks import make_file, mixed_network, old  # noqa: F401 - a fixture
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("old", BEFORE_PACKS, indirect=True)
-async def test_an_old_node_has_neither_and_gets_no_setting_that_it_cannot_read(tmp_path, old):  # noqa: F811
-    with mixed_network(tmp_path, TODAY_IN_PROCESSES, old):
-        status = TODAY_IN_PROCESSES.ask(tmp_path / "ben", "status")
-        assert (status["router"]["state"], status["paused_until"]) == ("off", None)
-        async with AsyncClient(tmp_path / "ann") as ann, AsyncClient(tmp_path / "ben") as ben:
-            assert len(await ann.use_card(await ben.card())) == 2
-            with pytest.raises(UnknownKindError, match="older"):
-                await ben.set_router(map_port=False)
-        assert read_settings(tmp_path / "ben").map_port is None
 
 
 @pytest.mark.full

@@ -9,14 +9,13 @@ from functools import partial
 import pytest
 
 from tests.homes import stop_all
-from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
+from tests.releases.capsas import PREVIOUS, TODAY, released, until
 from tests.releases.networks import Network, make_file
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("release", COMMITS)
-def test_a_released_computer_lists_and_fetches_a_backup_and_a_successor_restores_all_of_it(tmp_path, release):
-    old, network, docs = released(release), Network(tmp_path), tmp_path / "docs"
+def test_a_released_computer_lists_and_fetches_a_backup_and_a_successor_restores_all_of_it(tmp_path):
+    old, network, docs = released(PREVIOUS), Network(tmp_path), tmp_path / "docs"
     (docs / "sub").mkdir(parents=True)
     for name in ("one", "sub/two"):
         make_file(docs / name, 1, 100_000)
@@ -38,10 +37,9 @@ def test_a_released_computer_lists_and_fetches_a_backup_and_a_successor_restores
         until(partial(network.has, "ann", "docs/twin"), "the laptop's backup")
         network.ask("ann", "get", "-r", "docs", "-o", tmp_path / "old")
         assert (tmp_path / "old" / "docs" / "twin").read_bytes() == (docs / "one").read_bytes()
-        if release != FIRST:
-            network.ask("ann", "get", "-r", "docs", "--at", "latest", "-o", tmp_path / "then")
-            assert network.ask("ann", "find", "two")["key"] == "docs/sub/two"
-            network.ask("ann", "verify")
+        network.ask("ann", "get", "-r", "docs", "--at", "latest", "-o", tmp_path / "then")
+        assert network.ask("ann", "find", "two")["key"] == "docs/sub/two"
+        network.ask("ann", "verify")
 
         network.stop("laptop")
         network.ask("new", *recover, "new")

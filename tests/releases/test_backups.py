@@ -2,25 +2,18 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
 from functools import partial
-from pathlib import PureWindowsPath
 
 import pytest
 
-from capsa.core.backup.records import VERSION, FolderRecord, SettingsRecord
-from capsa.platform.machine.paths import exchanged_path
 from tests.homes import stop_all
-from tests.releases.capsas import COMMITS, FIRST, TODAY, install, released, until
-from tests.releases.networks import Network, make_file
+from tests.releases.capsas import COMMITS, FIRST, PREVIOUS, TODAY, released, until
+from tests.releases.networks import Network, make_file, mixed_network
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("release", COMMITS)
-def test_a_released_computer_bears_the_record_and_its_own_folders_are_offered(tmp_path, release):
-    old, network = released(release), Network(tmp_path)
+def test_a_released_computer_bears_the_record_and_its_own_folders_are_offered(tmp_path):
+    old, network = released(PREVIOUS), Network(tmp_path)
     for name in ("letters", "photos"):
         (tmp_path / name).mkdir()
         make_file(tmp_path / name / "one", 1, 1000)
@@ -36,8 +29,6 @@ def test_a_released_computer_bears_the_record_and_its_own_folders_are_offered(tm
         network.up("desktop")
         until(partial(network.has, "ann", "letters/one"), "the desktop's backup")
         network.ask("ann", "get", "-r", ".", "-o", tmp_path / "all")
-        if release == FIRST:  # it has no snapshots, and lists their files
-            return
         assert [path.name for path in (tmp_path / "all").iterdir()] == ["letters"]
         network.ask("ann", "verify")
         network.ask("ann", "rm", "-r", ".")
@@ -54,22 +45,20 @@ def test_a_released_computer_bears_the_record_and_its_own_folders_are_offered(tm
 
 
 @pytest.mark.full
-def test_capsa_0_3_0_reads_a_schedule_of_windows(tmp_path):
-    install("0.3.0", tmp_path)
-    [source] = tmp_path.glob("**/capsa/core/backups.py")
-    script = (
-        "import sys; from capsa.core.backups import SettingsRecord;"
-        "print(*(one.folder for one in SettingsRecord.parse(sys.stdin.buffer.read()).folders))"
-    )
-
-    def parse(paths):
-        folders = tuple(FolderRecord(path, f"key{number}") for number, path in enumerate(paths))
-        record = SettingsRecord(VERSION, bytes(32), 1, folders).encode()
-        environment = {**os.environ, "PYTHONPATH": str(source.parents[2])}
-        command = [sys.executable, "-c", script]
-        return subprocess.run(command, input=record, env=environment, capture_output=True, check=False)
-
-    typed = ["D:\\Photos", "E:\\", "\\\\nas\\share\\Photos", "~\\OneDrive\\Documents"]
-    assert b"FormatError" in parse(typed).stderr
-    read = parse([exchanged_path(PureWindowsPath(path)) for path in typed])
-    assert read.stdout.split() == [b"/D:/Photos", b"/E:/", b"//nas/share/Photos", b"~/OneDrive/Documents"]
+@pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
+def test_the_folders_of_a_lost_computer_of_any_release_are_offered(tmp_path, release):
+    """The first release made no snapshots."""
+    old, photos = released(release), tmp_path / "photos"
+    photos.mkdir()
+    make_file(photos / "one", 1, 1000)
+    with mixed_network(tmp_path, old, old) as network:
+        network.ask("ann", "put", "-r", photos, "--snapshot")
+        network.stop("ann")
+        network.upgrade("ben", "cleo")
+        (tmp_path / "phrase").write_text(network.phrase)
+        network.capsas["new"] = TODAY
+        card = network.ask("ben", "card")["card"]
+        network.ask("new", "recover", card, "--phrase-file", tmp_path / "phrase", "--name", "new", "--replaces", "Ann")
+        assert [(one["key"], one["state"]) for one in network.ask("new", "resume")["folders"]] == [("photos", "paused")]
+        network.ask("new", "resume", "photos", "--restore", "--folder", tmp_path / "pictures")
+        assert (tmp_path / "pictures" / "one").read_bytes() == (photos / "one").read_bytes()

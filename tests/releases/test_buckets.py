@@ -8,15 +8,14 @@ import pytest
 
 from tests.homes import stop_all
 from tests.node.network import noise
-from tests.releases.capsas import COMMITS, TODAY, released
+from tests.releases.capsas import PREVIOUS, TODAY, released
 from tests.releases.networks import Network
 from tests.stores.bucket.service import KEY, s3_service
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("release", COMMITS)
-def test_a_released_member_gets_its_file_back_from_a_second_computers_bucket(tmp_path, release):
-    old, network = released(release), Network(tmp_path)
+def test_a_released_member_gets_its_file_back_from_a_second_computers_bucket(tmp_path):
+    old, network = released(PREVIOUS), Network(tmp_path)
     network.capsas = {"ann": TODAY, "cloud": TODAY}
     (tmp_path / "words").write_text(network.ask("ann", "init", "--name", "Ann", "--copies", "2")["phrase"])
     (tmp_path / "key").write_text("".join(f"{name}={value}\n" for name, value in KEY.items()))

@@ -1,4 +1,4 @@
-"""Release 0.5.0 can be the friend whom somebody joins with backups, and asks for an upgrade where it cannot follow."""
+"""Backups of release 0.5.0 move to a new network, and that release asks for an upgrade where it cannot follow."""
 
 from __future__ import annotations
 
@@ -7,16 +7,19 @@ import pytest
 from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.commands.people import people
 from tests.frontends.cli.commands.target_owner import files_of
-from tests.releases.capsas import TODAY, released
+from tests.releases.capsas import PREVIOUS, TODAY, released
 
 __all__ = ["people"]
 pytestmark = pytest.mark.full
 RELEASE = "0.5.0"
 
 
-def test_backups_of_the_release_move_to_a_friend_who_runs_the_release(people):
+def test_backups_of_the_release_move_to_a_friend_who_runs_the_previous_release(people):
     old = released(RELEASE)
-    ann, ben = people("Ann", capsa=old).init("--copies", "1"), people("Ben", capsa=old).init("--copies", "1").up()
+    ann, ben = (
+        people("Ann", capsa=old).init("--copies", "1"),
+        people("Ben", capsa=released(PREVIOUS)).init("--copies", "1").up(),
+    )
     ann.back_up("--to", ann.usb)
     ann.lose_computer()
     ann.recover("--from", ann.usb, "--replaces", "Ann")
@@ -34,7 +37,7 @@ def test_backups_of_the_release_move_to_a_friend_who_runs_the_release(people):
     ann.lose_computer()
     assert "Update capsa" in ann.recover("--from", ann.usb, code=Exit.HOME).stderr
     assert files_of(ann.usb) == disk
-    for ann.capsa in (old, TODAY):
+    for ann.capsa in (released(PREVIOUS), TODAY):
         ann.recover_from(ben)
         ann.check_backups()
         ann.lose_computer()

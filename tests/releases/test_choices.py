@@ -6,14 +6,13 @@ import pytest
 
 from tests.api.household import fill
 from tests.homes import stop_all
-from tests.releases.capsas import COMMITS, TODAY, released
+from tests.releases.capsas import PREVIOUS, TODAY, released
 from tests.releases.networks import Network
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("release", COMMITS)
-def test_a_member_who_joins_later_gets_all_days_of_a_backup(tmp_path, release):
-    old, network, docs = released(release), Network(tmp_path), fill(tmp_path / "docs", "a", "b")
+def test_a_member_who_joins_later_gets_all_days_of_a_backup(tmp_path):
+    old, network, docs = released(PREVIOUS), Network(tmp_path), fill(tmp_path / "docs", "a", "b")
     network.capsas = {"ann": TODAY, "new": TODAY}
     (tmp_path / "words").write_text(network.ask("ann", "init", "--name", "Ann", "--copies", "1")["phrase"])
     try:

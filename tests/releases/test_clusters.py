@@ -5,16 +5,15 @@ from __future__ import annotations
 import pytest
 
 from tests.homes import stop_all
-from tests.releases.capsas import COMMITS, TODAY, released
+from tests.releases.capsas import PREVIOUS, TODAY, released
 from tests.releases.networks import Network
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("release", COMMITS)
-def test_writes_in_turn_are_read_by_both_counted_and_no_conflict(tmp_path, release):
+def test_writes_in_turn_are_read_by_both_counted_and_no_conflict(tmp_path):
     network, plan = Network(tmp_path), tmp_path / "plan"
     try:
-        network.capsas |= {"ann": released(release), "laptop": TODAY}
+        network.capsas |= {"ann": released(PREVIOUS), "laptop": TODAY}
         (tmp_path / "phrase").write_text(network.ask("ann", "init", "--name", "Ann", "--copies", "1")["phrase"])
         network.up("ann")
         network.ask("laptop", "recover", network.ask("ann", "card")["card"], "--phrase-file", tmp_path / "phrase")

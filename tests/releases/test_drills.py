@@ -5,23 +5,18 @@ from __future__ import annotations
 import pytest
 
 from tests.frontends.cli.inprocess import run_well
-from tests.releases.capsas import BEFORE_PACKS, TODAY
+from tests.releases.capsas import TODAY
 from tests.releases.networks import make_file, mixed_network, old  # noqa: F401 - a fixture
 
 
 @pytest.mark.full
-def test_an_old_holder_serves_a_drill_and_an_old_node_at_home_is_to_be_restarted(tmp_path, old):  # noqa: F811
+def test_an_old_holder_serves_a_drill_and_so_does_an_old_node_at_home(tmp_path, old):  # noqa: F811
     with mixed_network(tmp_path, TODAY, old) as network:
         network.put("ann", make_file(tmp_path / "film", 1))
         network.put("ben", tmp_path / "film")
         network.stop("cleo")
         assert network.ask("ann", "drill")["outcome"] == "passed"
-        if old.name not in BEFORE_PACKS:
-            assert TODAY.ask(tmp_path / "ben", "drill")["outcome"] == "passed"
-            return
-        refused = TODAY.run(tmp_path / "ben", "drill")
-        assert refused.code == 1
-        assert "Restart it" in refused.stderr + str(refused.documents)
+        assert TODAY.ask(tmp_path / "ben", "drill")["outcome"] == "passed"
 
 
 @pytest.mark.full

@@ -11,14 +11,13 @@ from tests.frontends.dav.conftest import ALL, Drive, patch, up
 from tests.frontends.dav.programs import as_word, copy_as_finder
 from tests.homes import stop_all
 from tests.node.network import noise
-from tests.releases.capsas import COMMITS, TODAY, released, until
+from tests.releases.capsas import PREVIOUS, TODAY, released, until
 from tests.releases.networks import Network
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("release", COMMITS)
-def test_a_released_computer_reads_what_came_by_webdav_and_its_files_are_in_the_mount(tmp_path, release):
-    old, network = released(release), Network(tmp_path)
+def test_a_released_computer_reads_what_came_by_webdav_and_its_files_are_in_the_mount(tmp_path):
+    old, network = released(PREVIOUS), Network(tmp_path)
     shell(tmp_path, "mkdir -p tree/d tree/empty; seq 400000 > tree/d/a; ln -s d/a tree/link; chmod 750 tree/d/a")
     try:
         network.capsas |= {"ann": old, "laptop": TODAY}

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
+from tests.releases.capsas import PREVIOUS, TODAY, released, until
 from tests.releases.networks import Network, make_file, mixed_network, same
 
 
@@ -17,13 +17,12 @@ def _sees(network: Network, name: str, count: int, *words: str) -> bool:
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
 @pytest.mark.parametrize("owner", ["old", "new"])
-def test_what_one_version_began_the_other_goes_on_with(tmp_path: Path, release: str, owner: str) -> None:
+def test_what_one_version_began_the_other_goes_on_with(tmp_path: Path, owner: str) -> None:
     """Ann's laptop and Cleo run one version; Ben, and Ann's desktop, the other."""
-    old = released(release)
+    old = released(PREVIOUS)
     one, other = (old, TODAY) if owner == "old" else (TODAY, old)
-    with mixed_network(tmp_path, one, other, packs=False) as network:
+    with mixed_network(tmp_path, one, other) as network:
         film, cut = make_file(tmp_path / "film", 1, 200_000), make_file(tmp_path / "cut", 2, 200_000)
         phrase, card = tmp_path / "phrase.txt", network.ask("ann", "card")["card"]
         phrase.write_text(network.phrase)

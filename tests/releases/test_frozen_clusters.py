@@ -10,7 +10,7 @@ import pytest
 
 from tests.frontends.s3.conftest import Bucket, Program, far_from_aws, refused
 from tests.releases.add_cluster import describe_bucket, describe_tags, sees_hosts
-from tests.releases.capsas import TODAY, released, unpack, until
+from tests.releases.capsas import PREVIOUS, TODAY, released, unpack, until
 from tests.releases.homes import CLUSTER_BUCKET, CLUSTERS, FIRST_HOST, RELEASES_WITH_CLUSTERS, SECOND_HOST, THIRD_HOST
 
 RELEASES_WITH_QUORUM = [release for release in RELEASES_WITH_CLUSTERS if release != "0.5.0"]
@@ -102,6 +102,7 @@ def test_a_lone_host_of_a_release_with_a_quorum_serves_nothing(cluster):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("release", [PREVIOUS])
 @pytest.mark.parametrize("upgraded_host", [FIRST_HOST, SECOND_HOST])
 def test_a_cluster_with_one_upgraded_host_replicates_new_versions(release, cluster, upgraded_host):
     capsas = dict.fromkeys(cluster.hosts, released(release))
@@ -120,3 +121,27 @@ def test_a_cluster_with_one_upgraded_host_replicates_new_versions(release, clust
     assert len(written["versions"]) == len(before["versions"]) + 1
     with cluster.running_without(FIRST_HOST):
         assert describe_bucket(cluster.bucket_with_new_key(SECOND_HOST)) == written
+
+
+@pytest.mark.full
+def test_a_cluster_whose_hosts_are_upgraded_together_replicates_new_versions(cluster):
+    with cluster.running(dict.fromkeys(cluster.hosts, TODAY)):
+        bucket = cluster.bucket(FIRST_HOST, cluster.expected["key"])
+        assert describe_bucket(bucket) == cluster.expected["bucket"]
+        bucket.put("annual", b"The fourth draft.")
+        TODAY.ask(cluster.folder / FIRST_HOST, "wait", "--timeout", "2m")
+        written = describe_bucket(bucket)
+    assert len(written["versions"]) == len(cluster.expected["bucket"]["versions"]) + 1
+    with cluster.running_without(FIRST_HOST):
+        assert describe_bucket(cluster.bucket_with_new_key(SECOND_HOST)) == written
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", [PREVIOUS])
+@pytest.mark.parametrize("upgraded_host", [FIRST_HOST, SECOND_HOST])
+def test_a_host_of_each_release_together_make_a_quorum(cluster, upgraded_host):
+    capsas = dict.fromkeys((FIRST_HOST, SECOND_HOST), released(PREVIOUS))
+    capsas[upgraded_host] = TODAY
+    with cluster.running(capsas):
+        cluster.bucket(FIRST_HOST, cluster.expected["key"]).put("annual", b"The fourth draft.")
+        assert cluster.bucket(SECOND_HOST, cluster.expected["shared_key"]).get("annual") == b"The fourth draft."

@@ -6,14 +6,13 @@ from functools import partial
 
 import pytest
 
-from tests.releases.capsas import COMMITS, TODAY, released, until
+from tests.releases.capsas import PREVIOUS, TODAY, released, until
 from tests.releases.networks import make_file, mixed_network, same
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("release", COMMITS)
-def test_a_released_computer_reads_its_own_file_after_another_one_moved_it(tmp_path, release):
-    old = released(release)
+def test_a_released_computer_reads_its_own_file_after_another_one_moved_it(tmp_path):
+    old = released(PREVIOUS)
     with mixed_network(tmp_path, old, old) as network:
         first, second = make_file(tmp_path / "a.bin", 1), make_file(tmp_path / "other", 2)
         network.put("ann", first, "--private")

@@ -6,18 +6,16 @@ from functools import partial
 
 import pytest
 
-from tests.frontends.s3.conftest import ALL, MIB, Bucket, Program, far_from_aws, up
+from tests.frontends.s3.conftest import ALL, Bucket, Program, far_from_aws, up
 from tests.frontends.s3.uploads import FIRST, Upload
 from tests.homes import stop_all
-from tests.releases.capsas import BEFORE_PACKS, COMMITS, TODAY, released, until
+from tests.releases.capsas import PREVIOUS, TODAY, released, until
 from tests.releases.networks import Network
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("release", COMMITS)
-def test_a_released_computer_holds_and_reads_objects_and_keeps_their_labels(tmp_path, release):
-    old, network = released(release), Network(tmp_path)
-    part = FIRST[: 5 * MIB] if release == "0.1.0" else FIRST  # it takes no short chunk within a file
+def test_a_released_computer_holds_and_reads_objects_and_keeps_their_labels(tmp_path):
+    old, network = released(PREVIOUS), Network(tmp_path)
     with far_from_aws():
         try:
             network.capsas |= {"ann": old, "laptop": TODAY}
@@ -34,14 +32,13 @@ def test_a_released_computer_holds_and_reads_objects_and_keeps_their_labels(tmp_
             bucket.delete_object(Key="hidden")
             upload = Upload(bucket, "parts")
             for number in (1, 2):
-                upload.send(number, part)
+                upload.send(number, FIRST)
             upload.complete()
 
             until(partial(network.has, "ann", f"{bucket.name}/parts"), "the laptop's objects")
             network.ask("ann", "get", "-r", bucket.name, "-o", tmp_path / "old")
             back = {path.name: path.read_bytes() for path in (tmp_path / "old" / bucket.name).iterdir()}
-            hidden = {"hidden": b"kept"} if release in BEFORE_PACKS else {}  # these ignore delete markers
-            assert back == {"small": b"19", "parts": part * 2, **hidden}
+            assert back == {"small": b"19", "parts": FIRST * 2}
             network.ask("ann", "put", tmp_path / "phrase", "--as", f"{bucket.name}/theirs")
             until(lambda: bucket.names() == ["parts", "small", "theirs"], "the released computer's file")
             assert bucket.head_object(Key="small")["Metadata"] == {"a": "b"}
@@ -51,11 +48,11 @@ def test_a_released_computer_holds_and_reads_objects_and_keeps_their_labels(tmp_
 
 
 @pytest.mark.big
-def test_the_s3_server_of_0_5_0_serves_objects_with_tags_in_a_bucket_with_cors(tmp_path):
+def test_the_s3_server_of_the_previous_release_serves_objects_with_tags_in_a_bucket_with_cors(tmp_path):
     network, tags = Network(tmp_path), [{"Key": "c", "Value": "d"}]
     with far_from_aws():
         try:
-            network.capsas |= {"ann": released("0.5.0"), "laptop": TODAY}
+            network.capsas |= {"ann": released(PREVIOUS), "laptop": TODAY}
             (tmp_path / "phrase").write_text(network.ask("ann", "init", "--name", "Ann", "--copies", "1")["phrase"])
             key = network.ask("ann", "access", "add", "old", "--all-folders", *ALL)
             network.nodes["ann"] = network.capsas["ann"].up(tmp_path / "ann", "--s3", "127.0.0.1:0")

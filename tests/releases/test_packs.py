@@ -1,10 +1,9 @@
-"""Packs beside released nodes: they hold and repair them, are waited for, and refuse what they cannot read."""
+"""Packs beside nodes of the previous release, and after an upgrade from a release that had none."""
 
 from __future__ import annotations
 
 import random
 from contextlib import contextmanager
-from functools import partial
 
 import pytest
 
@@ -12,19 +11,14 @@ from capsa import Client
 from capsa.core.files.caps import parse_cap
 from capsa.frontends.cli.exits import Exit
 from tests.homes import stop_all
-from tests.releases.capsas import BEFORE_PACKS, COMMITS, FIRST, TODAY, released, until
+from tests.releases.capsas import BEFORE_PACKS, PREVIOUS, TODAY, released, until
 from tests.releases.family import segments
 from tests.releases.homes import tree
-from tests.releases.networks import Network, make_file, same
+from tests.releases.networks import Network, make_file
 
 pytestmark = pytest.mark.full
 
 FILES = 60
-
-
-@pytest.fixture(scope="module", params=BEFORE_PACKS)
-def old(request):
-    return released(request.param)
 
 
 @contextmanager
@@ -66,9 +60,9 @@ def configure(network, name, setting):
     network.meet()
 
 
-def packed(network, prefix):
+def packed(network, prefix, name="ann"):
     """Count the files of a folder that lie in packs."""
-    lines = TODAY.run(network.folder / "ann", "ls", prefix).documents
+    lines = TODAY.run(network.folder / name, "ls", prefix).documents
     assert len(lines) == FILES
     return sum(bool(parse_cap(line["cap"]).stored) for line in lines)
 
@@ -88,123 +82,23 @@ def blocks_in(home):
     return blocks
 
 
-def waits_for(network):
-    return {one["node"] for one in network.ask("ann", "status")["waits_for"]}
-
-
-def assert_refuses(network, name, *words, saying="newer capsa"):
-    """Run a command of a release that would write to `refused`: it must fail, say why, and write no file."""
-    target = network.folder / "refused"
-    outcome = network.capsas[name].run(network.folder / name, *words, "-o", target)
-    assert outcome.code and saying in f"{outcome.stderr}{outcome.documents}", outcome
-    assert not [path for path in (target, *target.rglob("*")) if path.is_file()]
-
-
-def test_an_old_member_holds_the_packs_of_backups_and_put_waits_until_it_is_updated(tmp_path, old):
+@pytest.mark.parametrize("writer", ["ann", "ben"])
+def test_both_releases_still_pack_in_a_mixed_network(tmp_path, writer):
     with anns_network(tmp_path) as network:
-        network.join("ben", old, host="ann")
+        network.join("ben", released(PREVIOUS), host="ann")
         network.meet()
-        assert waits_for(network) == {network.nodes["ben"].node}
-        put = make_texts(tmp_path / "put")
-        network.ask("ann", "put", "-r", put)
-        assert packed(network, "put") == 0
-        assert same(network, "ben", network.ask("ann", "share", "put/book")["cap"], put / "book")
-
-        docs = make_texts(tmp_path / "docs")
-        network.ask("ann", "backup", docs)
-        assert packed(network, "docs") == FILES
-        assert network.ask("ann", "info", "docs/book")["copies"]["durable"] == 2
-        saying = "mistyped" if old.name == FIRST else "newer capsa"  # the first release knows one length of caps
-        assert_refuses(network, "ben", "get", network.ask("ann", "share", "docs/book")["cap"], saying=saying)
-
-        assert recover(network, "laptop", TODAY).code == Exit.DONE
-        network.stop("ann")
-        network.ask("laptop", "restore", "docs", "-o", tmp_path / "out")
-        assert tree(tmp_path / "out" / "docs") == tree(docs), "from Ben alone"
-
-        network.stop("ben")
-        network.capsas["ben"] = TODAY
-        for name in ("ann", "ben", "laptop"):
-            network.up(name)
-        network.meet()
-        assert not waits_for(network)
-        network.ask("ann", "put", "-r", make_texts(tmp_path / "later"))
-        assert packed(network, "later") == FILES
+        network.ask(writer, "backup", make_texts(tmp_path / "docs"))
+        network.ask(writer, "put", "-r", make_texts(tmp_path / "put"))
+        assert packed(network, "docs", writer) == packed(network, "put", writer) == FILES
+        assert not network.ask(writer, "status")["waits_for"]
 
 
-def test_an_old_computer_of_the_owner_reads_all_that_is_written_while_it_is_there(tmp_path, old):
-    with anns_network(tmp_path) as network:
-        assert recover(network, "desktop", old).code == Exit.DONE
-        network.up("desktop")
-        network.meet()
-        assert waits_for(network) == {network.nodes["desktop"].node}
-        docs, put = make_texts(tmp_path / "docs"), make_texts(tmp_path / "put")
-        network.ask("ann", "backup", docs)
-        network.stop("desktop")
-        assert TODAY.run(tmp_path / "ann", "put", "-r", put).code == Exit.FEWER_COPIES
-        assert packed(network, "docs") == packed(network, "put") == 0
-        network.up("desktop")
-        until(partial(network.has, "desktop", "put/book"), "the desktop to list the put")
-        for folder in (docs, put):
-            network.ask("desktop", "get", "-r", folder.name, "-o", tmp_path / "back")
-            assert tree(tmp_path / "back" / folder.name) == tree(folder)
-        if old.name != FIRST:
-            network.ask("desktop", "get", "-r", "docs", "--at", "latest", "-o", tmp_path / "then")
-            assert tree(tmp_path / "then" / "docs") == tree(docs)
-
-        configure(network, "ann", 'packs = "yes"')
-        network.ask("ann", "put", "-r", make_texts(tmp_path / "forced"))
-        assert packed(network, "forced") == FILES
-
-
-def test_an_old_computer_that_comes_later_asks_for_an_update_and_destroys_nothing(tmp_path, old):
-    with anns_network(tmp_path) as network:
-        network.join("ben", old, host="ann")
-        network.meet()
-        docs = make_texts(tmp_path / "docs")
-        network.ask("ann", "backup", docs)
-        assert packed(network, "docs") == FILES
-        assert recover(network, "desktop", old).last["warnings"]
-        network.up("desktop")
-        network.meet()
-        assert_refuses(network, "desktop", "get", "-r", "docs")
-        assert_refuses(network, "desktop", "get", "docs/book")
-        tries = [("ls",), ("put", tmp_path / "phrase"), ("rm", "-r", "docs")]
-        for words in tries if old.name == FIRST else [*tries, ("forget", "--keep-last", "1"), ("repair",)]:
-            assert "newer capsa" in old.run(tmp_path / "desktop", *words).last["error"]["hint"], words
-        network.stop("desktop")
-
-        for name in ("ann", "ben"):
-            network.ask(name, "bin", "empty")
-        assert network.ask("ann", "verify")["missing"] == 0
-        network.ask("ann", "restore", "docs", "-o", tmp_path / "back")
-        assert tree(tmp_path / "back" / "docs") == tree(docs)
-        assert packed(network, "docs") == FILES
-
-
-def test_an_old_member_asks_for_an_update_to_read_packed_files_in_a_published_folder(tmp_path):
-    """The first release reads no published folders."""
-    with anns_network(tmp_path) as network:
-        network.join("ben", released("0.2.0"), host="ann")
-        network.meet()
-        network.ask("ann", "backup", make_texts(tmp_path / "docs"))
-        network.ask("ann", "publish", "docs", "--yes")
-        listed = partial(network.capsas["ben"].run, tmp_path / "ben", "ls", "@Ann/docs")
-        until(lambda: len(listed().documents) == FILES, "Ben to list the folder")
-        assert_refuses(network, "ben", "get", "@Ann/docs/book")
-        assert_refuses(network, "ben", "get", "-r", "@Ann/docs")
-
-
-@pytest.mark.parametrize("release", [one for one in COMMITS if one not in BEFORE_PACKS])
 @pytest.mark.parametrize(("writer", "reader"), [("ann", "desktop"), ("desktop", "ann")])
-def test_a_release_with_packs_is_not_waited_for_and_each_restores_what_the_other_compacted(
-    tmp_path, release, writer, reader
-):
+def test_each_release_restores_what_the_other_compacted(tmp_path, writer, reader):
     with anns_network(tmp_path) as network:
-        assert recover(network, "desktop", released(release)).code == Exit.DONE
+        assert recover(network, "desktop", released(PREVIOUS)).code == Exit.DONE
         network.up("desktop")
         network.meet()
-        assert not waits_for(network)
         docs = make_texts(tmp_path / "docs")
         network.ask(writer, "backup", docs)
         (docs / "book").unlink()
@@ -217,10 +111,8 @@ def test_a_release_with_packs_is_not_waited_for_and_each_restores_what_the_other
         assert tree(tmp_path / "back" / "docs") == tree(docs)
 
 
-@pytest.mark.parametrize("release", [one for one in COMMITS if one != FIRST])
-def test_old_holders_repair_packs_when_the_home_is_gone(tmp_path, release):
-    """Holders of the first release repair no other node's blocks."""
-    old = released(release)
+def test_old_holders_repair_packs_when_the_home_is_gone(tmp_path):
+    old = released(PREVIOUS)
     with anns_network(tmp_path) as network:
         network.join("ben", old, host="ann")
         configure(network, "ben", 'repair_after = "5s"')
@@ -239,7 +131,9 @@ def test_old_holders_repair_packs_when_the_home_is_gone(tmp_path, release):
         assert tree(tmp_path / "back" / "docs") == tree(docs)
 
 
-def test_the_first_backup_after_the_upgrade_sends_neither_unchanged_nor_renamed_files_again(tmp_path, old):
+@pytest.mark.parametrize("version", BEFORE_PACKS)
+def test_the_first_backup_after_the_upgrade_sends_neither_unchanged_nor_renamed_files_again(tmp_path, version):
+    old = released(version)
     home, docs = tmp_path / "ann", tmp_path / "docs"
     docs.mkdir()
     for seed, name in enumerate(("letters", "texts")):

@@ -11,7 +11,6 @@ import time
 import pytest
 
 from capsa.api.runtime import SystemClock
-from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.commands.target_owner import DAY, Ann, files_of, objects_of
 from tests.releases.capsas import released
 from tests.releases.homes import tree
@@ -81,7 +80,7 @@ def test_the_release_reads_updates_checks_and_collects_a_target_with_parity(ann)
     ann.old("rm", "docs/large")
     ann.make("new", 300_000)
     ann.now += DAY
-    ann.old("backup", ann.docs, "--adopt", "--keep-last", 1, "--meant")
+    ann.old("backup", ann.docs, "--adopt", "--keep-last", 1, "--acknowledge")
     ann.old("target", "sync", "--check")
     for days in (2, 2, 32, 2):
         ann.now += days * DAY
@@ -120,15 +119,3 @@ def test_stale_parity_does_not_revert_what_the_release_has_written_under_the_sam
     assert ann.check_recovery("out", "--replaces", "Old") == 0
     assert ann("target", "sync", "--check").last["update"]["corrected_sectors"] == 0
     assert written.items() <= files_of(ann.usb).items() and spare.read_bytes() == written[state]
-
-
-def test_a_running_node_of_the_release_does_not_ignore_the_choice_of_parity(tmp_path):
-    ann = Ann(tmp_path)
-    ann.home = tmp_path / "old"
-    released(RELEASE).ask(ann.home, "init", "--no-passphrase")
-    with released(RELEASE).up(ann.home, "--http", "off"):
-        for choice in ("on", "off"):
-            assert "capsa restart" in ann("target", "add", ann.usb, "--parity", choice, code=Exit.REFUSED).stderr
-        assert not files_of(ann.usb)
-        assert ann("target", "add", ann.usb).documents[0]["target"]["parity"] is False
-        assert ann("acknowledge", "--bad-sectors").last == {"bad_sectors": []}

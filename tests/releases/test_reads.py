@@ -25,9 +25,8 @@ def test_a_node_reads_a_large_file_from_a_holder_of_the_other_version(
         network.ask("ann", "put", file, "--copies", "0")
         cap = network.ask("ann", "share", "film.mkv")["cap"]
         assert same(network, "ben", cap, file)
-        if reader == "new" or old.name in ("0.5.0", "0.6.0"):
-            # Today's client asks for runs from the first block on, whatever the speed of this computer.
-            monkeypatch.setattr(runs, "RUN_RATE", 0)
-            network.stop("cleo")
-            with capsa.Client(tmp_path / "ben") as client:
-                assert client.read(cap) == file.read_bytes()
+        # Today's client asks for runs from the first block on, whatever the speed of this computer.
+        monkeypatch.setattr(runs, "RUN_RATE", 0)
+        network.stop("cleo")
+        with capsa.Client(tmp_path / "ben") as client:
+            assert client.read(cap) == file.read_bytes()

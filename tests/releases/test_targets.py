@@ -3,22 +3,17 @@
 from __future__ import annotations
 
 import json
-import os
 import random
 import shutil
-import subprocess
-import sys
 import time
 
 import pytest
 
 from capsa import Client
 from capsa.api.runtime import SystemClock
-from capsa.core.control.targets import TargetAddress, TargetLine
-from capsa.core.targets.record import RecordedTarget, TargetsRecord
 from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.inprocess import run, run_well
-from tests.releases.capsas import BEFORE_PARITY, released, unpack
+from tests.releases.capsas import BEFORE_PARITY, PREVIOUS, released, unpack
 from tests.releases.homes import (
     DESKTOP,
     FOLDERS,
@@ -178,6 +173,7 @@ def test_a_release_recovers_from_a_target_that_was_created_today(frozen, release
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("release", [PREVIOUS])
 @pytest.mark.parametrize(("computer", "target"), [(LAPTOP, SHARED), (NETBOOK, SOLE)])
 def test_todays_commands_work_with_a_running_node_of_a_release(frozen, release, computer, target):
     with released(release).up(frozen.folder / computer, "--http", "off"):
@@ -219,15 +215,3 @@ def test_after_an_upgrade_files_on_an_unplugged_target_are_never_called_lost(fro
     frozen.ask(NETBOOK, *restore)
     assert frozen.ask(NETBOOK, "status").last["reasons"] == []
     frozen.check_snapshots(NETBOOK, [NETBOOK])
-
-
-@pytest.mark.full
-def test_a_release_reads_todays_record_of_targets_on_windows(release):
-    lines = [TargetLine("0123456789abcdef", "USB", TargetAddress(place), 0) for place in (b"E:\\", b"\\\\nas\\share")]
-    record = TargetsRecord(1, bytes(32), 1, tuple(map(RecordedTarget.of, lines)))
-    script = (
-        "import sys; from capsa.core.targets.record import TargetsRecord;"
-        "print(len(TargetsRecord.parse(sys.stdin.buffer.read()).targets))"
-    )
-    environment = {**os.environ, **released(release).environment}
-    assert int(subprocess.check_output([sys.executable, "-c", script], input=record.encode(), env=environment)) == 2

@@ -8,14 +8,13 @@ import pytest
 
 import capsa
 from tests.photos import colour_of, photo
-from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
+from tests.releases.capsas import PREVIOUS, TODAY, released, until
 from tests.releases.networks import mixed_network, same
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("release", COMMITS)
-def test_released_computers_go_on_beside_one_that_stores_thumbnails(tmp_path, release):
-    old = released(release)
+def test_released_computers_go_on_beside_one_that_stores_thumbnails(tmp_path):
+    old = released(PREVIOUS)
     red, blue = tmp_path / "red.jpg", tmp_path / "blue.jpg"
     for path in (red, blue):
         path.write_bytes(photo(path.stem))
@@ -36,15 +35,14 @@ def test_released_computers_go_on_beside_one_that_stores_thumbnails(tmp_path, re
         with capsa.Client(tmp_path / "desktop") as desktop:
             assert desktop.update_thumbnails() == 0, "publishing made it"
             assert colour_of(desktop.thumbnail("Rome/blue.jpg")) == "blue"
-        if release != FIRST:
-            (green := tmp_path / "green.jpg").write_bytes(photo("lime"))
-            network.put("ben", green, "--as", "Oslo/green.jpg")
-            network.ask("ben", "publish", "Oslo", "--yes")
-            with capsa.Client(tmp_path / "desktop") as desktop:
-                desktop.save_album("@Ben/Oslo", "Oslo")
-            keys = {"Oslo/green.jpg", "Rome/blue.jpg", "Rome/red.jpg", "red.jpg"}
-            until(partial(network.lists, "ann", keys), "Ann to list the copy, but not its foreign mark")
-            network.ask("ann", "verify")
-            assert not old.run(tmp_path / "ann", "find", "thumbnails", "--all").documents
-            assert network.ask("ben", "find", "red", "--prefix", "@")["key"] == f"{album}/red.jpg"
-            assert same(network, "ben", f"{album}/red.jpg", red)
+        (green := tmp_path / "green.jpg").write_bytes(photo("lime"))
+        network.put("ben", green, "--as", "Oslo/green.jpg")
+        network.ask("ben", "publish", "Oslo", "--yes")
+        with capsa.Client(tmp_path / "desktop") as desktop:
+            desktop.save_album("@Ben/Oslo", "Oslo")
+        keys = {"Oslo/green.jpg", "Rome/blue.jpg", "Rome/red.jpg", "red.jpg"}
+        until(partial(network.lists, "ann", keys), "Ann to list the copy, but not its foreign mark")
+        network.ask("ann", "verify")
+        assert not old.run(tmp_path / "ann", "find", "thumbnails", "--all").documents
+        assert network.ask("ben", "find", "red", "--prefix", "@")["key"] == f"{album}/red.jpg"
+        assert same(network, "ben", f"{album}/red.jpg", red)

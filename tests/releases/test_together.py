@@ -1,4 +1,4 @@
-"""Nodes of each release and of today in one network: real processes of both, in either role."""
+"""Nodes of the previous release and of today in one network: real processes of both, in either role."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.capsas import FIRST, TODAY, Capsa, until
+from tests.releases.capsas import COMMITS, PREVIOUS, TODAY, Capsa, released, until
 from tests.releases.networks import FILE_SIZE, make_file, mixed_network, old, same
 
 __all__ = ["old"]
@@ -37,7 +37,9 @@ def test_old_and_new_nodes_keep_and_bring_back_each_others_files(tmp_path: Path,
 
 
 @pytest.mark.full
-def test_an_heir_makes_the_missing_copy_of_what_an_old_computer_stored_on_old_nodes(tmp_path: Path, old: Capsa) -> None:
+@pytest.mark.parametrize("release", COMMITS)
+def test_a_new_computer_repairs_what_a_lost_computer_of_any_release_stored(tmp_path: Path, release: str) -> None:
+    old = released(release)
     with mixed_network(tmp_path, old, old) as network:
         file, phrase = make_file(tmp_path / "film.mkv", 1), tmp_path / "phrase.txt"
         phrase.write_text(network.phrase)
@@ -45,6 +47,8 @@ def test_an_heir_makes_the_missing_copy_of_what_an_old_computer_stored_on_old_no
         network.ask("ann", "rm", "cut.mkv")
         lost = network.ask("ann", "status")["node"]
         network.stop("ann")
+        if release != PREVIOUS:
+            network.upgrade("ben", "cleo")
         network.capsas["laptop"] = TODAY
         network.ask("laptop", "recover", network.ask("ben", "card")["card"], "--phrase-file", phrase)
         network.nodes["laptop"] = TODAY.up(tmp_path / "laptop", "--capacity", "0")
@@ -63,7 +67,7 @@ def test_an_heir_makes_the_missing_copy_of_what_an_old_computer_stored_on_old_no
 @pytest.mark.parametrize("founder", ["old", "new"])
 def test_an_owner_recovers_with_the_other_version_and_uses_both(tmp_path: Path, old: Capsa, founder: str) -> None:
     one, other = (old, TODAY) if founder == "old" else (TODAY, old)
-    with mixed_network(tmp_path, one, other, packs=False) as network:
+    with mixed_network(tmp_path, one, other) as network:
         file, changed = make_file(tmp_path / "film.mkv", 1), make_file(tmp_path / "cut.mkv", 2)
         phrase = tmp_path / "phrase.txt"
         phrase.write_text(network.phrase)
@@ -113,9 +117,7 @@ def test_members_update_one_after_another(tmp_path: Path, old: Capsa) -> None:
         file = make_file(tmp_path / "film.mkv", 1)
         network.put("ann", file)
         for number, name in enumerate(("ben", "ann", "cleo")):
-            network.stop(name)
-            network.capsas[name] = TODAY
-            network.up(name)
+            network.upgrade(name)
             network.meet()
             network.put("ann", file, "--as", f"{number}.mkv")
             network.put(name, make_file(tmp_path / f"of-{name}.mkv", number))
@@ -150,15 +152,15 @@ def test_newer_holders_make_copies_for_an_older_home_that_is_gone(tmp_path: Path
     """Also on an older node: it takes what any member sends it."""
     with mixed_network(tmp_path, old, TODAY) as network:
         network.join("dan", TODAY, host="ann")
-        # From 0.2.0 on, Cleo repairs, too, and the others leave her share to her.
-        for name in ("ben", "dan") if old.name == FIRST else ("ben", "cleo", "dan"):
+        # Cleo repairs, too, and the others leave her share to her.
+        for name in ("ben", "cleo", "dan"):
             network.stop(name)
             (tmp_path / name / "capsa.toml").write_text('listen = ["tcp://127.0.0.1:0"]\nrepair_after = "5s"\n')
             network.up(name)
         network.meet()
         file = make_file(tmp_path / "film.mkv", 1)
         network.put("ann", file)
-        # From 0.4.0 on, `share` replaces a page of the catalog. The old page stays in the bin, and gets no new copies.
+        # `share` replaces a page of the catalog. The old page stays in the bin, and gets no new copies.
         size, cap = network.ask("ann", "status")["bytes"], network.ask("ann", "share", "film.mkv")["cap"]
         network.nodes.pop("ann").kill()
         others = ("ben", "cleo", "dan")

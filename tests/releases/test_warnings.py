@@ -11,7 +11,7 @@ import pytest
 from capsa.api.health.warnings import KINDS, check_warnings, find_unreadable_records
 from tests.frontends.cli.commands.backing import write
 from tests.homes import stop_all
-from tests.releases.capsas import BEFORE_PACKS, COMMITS, TODAY, released, until
+from tests.releases.capsas import PREVIOUS, TODAY, released, until
 
 pytestmark = pytest.mark.full
 
@@ -49,9 +49,8 @@ def test_each_record_that_the_code_of_0_4_writes_is_read(tmp_path):
     assert [one for one in expected if one in said] == expected and "docs/accepted" not in said
 
 
-@pytest.mark.parametrize("release", [release for release in COMMITS if release not in BEFORE_PACKS])
-def test_a_running_release_and_a_new_command_share_one_mass_change(tmp_path, release):
-    old, home, docs = released(release), tmp_path / "home", tmp_path / "docs"
+def test_a_running_release_and_a_new_command_share_one_mass_change(tmp_path):
+    old, home, docs = released(PREVIOUS), tmp_path / "home", tmp_path / "docs"
 
     def back_up(capsa, text):
         shutil.rmtree(docs, ignore_errors=True)
@@ -64,7 +63,6 @@ def test_a_running_release_and_a_new_command_share_one_mass_change(tmp_path, rel
     old.ask(home, "init", "--name", "Ann", "--copies", "0")
     back_up(old, "good")
     back_up(old, "garbled")
-    # Release 0.3.0 does not compare the files if its node is still busy with its start.
     until(lambda: is_reported(old), "the release to notice the mass change")
     node = old.up(home)
     try:

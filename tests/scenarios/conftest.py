@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.control.packs import AllowedFormats
+from capsa.client.commit.recorder import Recorder
 
 
 @pytest.fixture
 def unpacked(monkeypatch):
     """Have each file stored in blocks of its own, as a large film is."""
 
-    async def none(link):
-        return AllowedFormats()
+    async def never(recorder):
+        return False
 
-    monkeypatch.setattr("capsa.client.commit.recorder.ask_allowed_formats", none)
+    monkeypatch.setattr(Recorder, "may_pack", never)

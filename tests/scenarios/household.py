@@ -83,7 +83,6 @@ class Household:
         self.places = self.grid.places("ann")
 
     def _set_up(self, name, **settings):
-        self.grid.places(name)
         self.grid.change(name, **_SETTINGS, **settings)
         self.grid.host(name).clock.offset = self._days * DAY
 

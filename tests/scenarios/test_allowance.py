@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from capsa.client.claim.signer import Block, store_small_blocks
 from capsa.core.claims import ClaimItem, page_claim
 from capsa.core.ids import block_id
-from capsa.node.store import page_allowance
+from capsa.node.settings import PAGE_ALLOWANCE
 from capsa.testing.world.members import TIMING, Grid
 from capsa.testing.world.world import simulate
 from tests.scenarios.devices import settle_again
@@ -60,11 +60,11 @@ def test_a_holder_without_room_takes_the_list_of_files(limit, offline):
     simulate(main, 0)
 
 
-def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart(monkeypatch):
-    monkeypatch.setattr(page_allowance, "ALLOWANCE", 6 * 16 * 1024)
-
+def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart():
     async def main(world):
         grid = await crowded(world, "capacity")
+        await restart(grid, "ben", page_allowance=6 * 16 * 1024)
+        await grid.wait_connected("laptop", "ben")
 
         async def copies(size):
             async def store(client):
@@ -81,23 +81,22 @@ def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart(monkeypat
         await grid.wait_connected("laptop", "ben")
         assert await copies(100) == 1
 
-        monkeypatch.undo()
+        await restart(grid, "ben", page_allowance=PAGE_ALLOWANCE)
         await asyncio.sleep(700)
         assert [await copies(100), await copies(100_000)] == [2, 1]
 
     simulate(main, 0)
 
 
-async def removed_beside_a_holder_that_refuses_pages(world, monkeypatch, capacity):
-    """As 0.2.0 does when it has no room. Ann's desktop is off."""
+async def removed_beside_a_holder_that_refuses_pages(world, capacity):
+    """Ben has no disk space left, not even for catalog pages. Ann's desktop is off."""
     grid = Grid(world, ["ann", "ben"], copies=1)
     await grid.gather()
     await settle_again(grid, "laptop", of="ann", via="ben", capacity=0)
     await grid.put("ann", {"thesis": world.rng.randbytes(20_000)})
     await asyncio.sleep(10)
     claim = await claim_of(grid, "laptop", "thesis")
-    monkeypatch.setattr(page_allowance, "ALLOWANCE", 0)
-    await restart(grid, "ben", capacity=capacity)
+    await restart(grid, "ben", capacity=capacity, page_allowance=0)
     await grid.cut_power("ann")
     await asyncio.sleep(60)
     removed = await grid.run("laptop", lambda client: remove(client, "thesis"))
@@ -110,9 +109,9 @@ async def is_kept_at(grid, name, claim):
     return claim in await claims_at(grid, name)
 
 
-def test_a_file_stays_whole_while_its_removal_can_be_read_nowhere_else(monkeypatch):
+def test_a_file_stays_whole_while_its_removal_can_be_read_nowhere_else():
     async def main(world):
-        grid, claim, withheld = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
+        grid, claim, withheld = await removed_beside_a_holder_that_refuses_pages(world, 0)
         await grid.cut_power("laptop")
         grid.start("ann")
         await grid.wait_connected("ann", "ben")
@@ -123,9 +122,9 @@ def test_a_file_stays_whole_while_its_removal_can_be_read_nowhere_else(monkeypat
     simulate(main, 0)
 
 
-def test_a_removal_frees_space_once_a_node_takes_its_pages(monkeypatch):
+def test_a_removal_frees_space_once_a_node_takes_its_pages():
     async def main(world):
-        grid, claim, _ = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
+        grid, claim, _ = await removed_beside_a_holder_that_refuses_pages(world, 0)
         grid.start("ann")
         await grid.wait_connected()
         await asyncio.sleep(60)
@@ -136,9 +135,9 @@ def test_a_removal_frees_space_once_a_node_takes_its_pages(monkeypatch):
     simulate(main, 0)
 
 
-def test_a_removal_frees_space_once_no_node_is_left_to_wait_for(monkeypatch):
+def test_a_removal_frees_space_once_no_node_is_left_to_wait_for():
     async def main(world):
-        grid, claim, _ = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
+        grid, claim, _ = await removed_beside_a_holder_that_refuses_pages(world, 0)
         await grid.host("laptop").stop()
         grid.change("laptop", timing=replace(TIMING, repair_after=200.0))
         grid.start("laptop")
@@ -148,9 +147,9 @@ def test_a_removal_frees_space_once_no_node_is_left_to_wait_for(monkeypatch):
     simulate(main, 0)
 
 
-def test_a_removal_frees_space_at_a_holder_that_is_too_full_for_its_pages(monkeypatch):
+def test_a_removal_frees_space_at_a_holder_that_is_too_full_for_its_pages():
     async def main(world):
-        grid, claim, withheld = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 1000)
+        grid, claim, withheld = await removed_beside_a_holder_that_refuses_pages(world, 1000)
         assert not withheld
         assert not await is_kept_at(grid, "ben", claim)
 

@@ -253,7 +253,7 @@ def test_an_old_disk_image_gets_the_last_complete_catalog_when_full_holders_refu
         for name in ("one", "two"):
             await grid.put("ann", {name: b"1"})
         await grid.host("ben").stop()
-        grid.change("ben", capacity=1, has_page_allowance=False)
+        grid.change("ben", capacity=1, page_allowance=0)
         grid.start("ben")
         await grid.wait_connected()
         await grid.put("ann", {"refused": b"2"})
@@ -285,7 +285,7 @@ def test_a_branch_that_is_out_of_reach_blocks_no_command_while_the_others_are_jo
         await grid.put("ann", {"one": b"1"})
         for name in ("ben", "cat"):
             await grid.host(name).stop()
-            grid.change(name, capacity=1, has_page_allowance=False)
+            grid.change(name, capacity=1, page_allowance=0)
             grid.start(name)
         await grid.wait_connected()
         await grid.put("ann", {"refused": b"2"})
@@ -318,7 +318,7 @@ def test_another_device_reads_the_last_complete_catalog_of_a_branch_whose_pages_
 
         async def restart_ben(capacity: int) -> None:
             await grid.host("ben").stop()
-            grid.change("ben", capacity=capacity, has_page_allowance=False)
+            grid.change("ben", capacity=capacity, page_allowance=0)
             grid.start("ben")
 
         grid.start("ann")

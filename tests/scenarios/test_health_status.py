@@ -25,8 +25,7 @@ from capsa.core.control.commands import BinEmptied, EmptyBin, Greet, Greeted, Op
 from capsa.core.copies.grades import Grade, GradeClaims, Grades
 from capsa.core.members.statements import revoke
 from capsa.core.messages import Find, GetPart, Have
-from capsa.errors import DiskError, LockedError, UnknownKindError
-from capsa.node.control.grades import GradeHandlers
+from capsa.errors import DiskError, LockedError
 from capsa.node.copies.census import Census
 from capsa.node.gossip.gossiper import Gossiper
 from capsa.node.peer_handlers import PeerHandlers
@@ -403,21 +402,6 @@ def test_members_read_nothing_for_a_health_status_and_are_not_asked_twice(story,
             await asyncio.sleep(QUICK.confirm)
 
     monkeypatch.setattr(PeerHandlers, "handle", count)
-    story(main)
-
-
-def test_a_node_of_an_older_capsa_is_judged_by_its_status(story, monkeypatch):
-    async def unknown(*_):
-        raise UnknownKindError("This node does not know that command.")
-
-    async def main(ann):
-        await ann.says("ann", "empty")
-        await ann.put("ann", "a")
-        await ann.says("ann", "safe", UNCOUNTED)
-        await ann.add("new")
-        assert "restart" in (await ann.says("new", "working", "older capsa")).advice
-
-    monkeypatch.setattr(GradeHandlers, "_summarize", unknown)
     story(main)
 
 

@@ -307,7 +307,7 @@ def test_a_snapshot_stays_readable_at_a_full_holder_when_its_record_is_updated(a
 
 @pytest.mark.parametrize("unchanged_runs", [0, full(1)])
 def test_the_last_copied_backup_outlives_its_computer_at_a_holder_that_refuses_the_catalog(among, unchanged_runs):
-    @among(has_page_allowance=False)
+    @among(page_allowance=0)
     async def story(net):
         net.write(thesis=30_000)
         await net.switch_off("ben")

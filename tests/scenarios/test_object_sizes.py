@@ -23,7 +23,7 @@ from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.core.catalog.labels import Labels
 from capsa.core.claims import ClaimPart
 from capsa.core.control.commands import CommitBlocks, StoreBlocks
-from capsa.errors import CapsaError, IntegrityError, NoSpaceError, SurpriseError, UnknownKindError
+from capsa.errors import CapsaError, IntegrityError, NoSpaceError, SurpriseError
 from capsa.node.control.puts import PutHandlers
 from capsa.testing.world.inspection import present_among
 from capsa.testing.world.wires import Link
@@ -406,25 +406,6 @@ def test_a_condition_that_raises_fails_no_other_write(tmp_path, size):
         outcomes = await asyncio.gather(*writes, return_exceptions=True)
         assert [isinstance(one, KeyError) for one in outcomes] == [False, True, False]
         assert await program.history("b/other") == [noise(100_000, 1)]
-
-    in_street(tmp_path, lambda street: street.run("ann", work))
-
-
-@pytest.mark.full
-def test_objects_share_their_requests_under_a_node_of_an_older_release(tmp_path):
-    ask = ControlClient.ask
-
-    async def ask_older_node(link, request, *args, **kwargs):
-        if isinstance(request, CommitBlocks):
-            raise UnknownKindError("The node does not know this request.")
-        return await ask(link, request, *args, **kwargs)
-
-    async def work(program):
-        await warm_up(program)
-        with counting_requests(program) as requests, mock.patch.object(ControlClient, "ask", ask_older_node):
-            await asyncio.gather(*(by_s3(program, f"b/{number}", noise(100, number)) for number in range(16)))
-        assert requests["StoreBlocks"] == requests["PublishHead"] <= 3
-        assert await program.history("b/7") == [noise(100, 7)]
 
     in_street(tmp_path, lambda street: street.run("ann", work))
 

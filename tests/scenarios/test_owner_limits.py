@@ -22,7 +22,11 @@ LIMIT = 100_000
 @pytest.fixture(autouse=True)
 def _no_allowance(monkeypatch):
     """Limits are exact here: what is taken beyond them is the subject of `test_allowance.py`."""
-    monkeypatch.setattr(page_allowance, "ALLOWANCE", 0)
+
+    async def refuse(allowance, owner, sizes, refusal):
+        raise refusal
+
+    monkeypatch.setattr(page_allowance.PageAllowance, "_charge", refuse)
 
 
 async def line_of(grid: Grid, owner: str, *, at: str) -> BalanceLine:

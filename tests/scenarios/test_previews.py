@@ -22,7 +22,7 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.core.messages import Parts
 from capsa.core.text.quantities import show_size
-from capsa.errors import RefusedError, UnknownKindError
+from capsa.errors import RefusedError
 from capsa.frontends.cli.commands.revoke import explain
 from capsa.frontends.cli.losses import warnings_of
 from capsa.node.peer_handlers import PeerHandlers
@@ -259,10 +259,10 @@ def test_both_sides_and_all_commands_have_the_same_figures(among):
 
 
 def test_a_holder_that_does_not_tell_is_estimated_by_its_receipts(among, monkeypatch):
-    async def too_old(self, session, message, payload):
-        raise UnknownKindError("This node does not serve that kind of message.")
+    async def fail(self, session, message, payload):
+        raise RefusedError("This node does not tell.")
 
-    monkeypatch.setattr(Balances, "tell", too_old)
+    monkeypatch.setattr(Balances, "tell", fail)
 
     @among("ann ben")
     async def story(net):

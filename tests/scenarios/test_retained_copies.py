@@ -5,12 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from msgspec.structs import replace
 
-from capsa.core.members.features import RETENTION
-from capsa.core.messages import Hello
-from capsa.net.session import Session
-from capsa.node.peer_stack import PeerStack
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.departures import NAMES, REPAIR_AFTER, Members
 from tests.scenarios.retention import held, put_and_release
@@ -32,31 +27,5 @@ def test_what_is_released_but_retained_is_copied_again(leaving: str) -> None:
         world.network.tap = lambda source, target, data: sent.append(len(data))
         await asyncio.sleep(20 * REPAIR_AFTER)
         assert max(sent) < 10_000  # nothing is sent again
-
-    simulate(main, 0)
-
-
-@pytest.mark.full
-def test_an_outdated_node_is_sent_nothing_that_was_released(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It would not say that it has it, and be sent it again and again."""
-
-    async def main(world: World) -> None:
-        members = Members(world, NAMES[:5], copies=2)
-        outdated, greet = members.grid.members["eve"].device.node, PeerStack._greet
-
-        def greet_without(peers: PeerStack, session: Session) -> Hello:
-            hello = greet(peers, session)
-            if peers.members._config.node != outdated:
-                return hello
-            return replace(hello, features=tuple(one for one in hello.features if one != RETENTION))
-
-        monkeypatch.setattr(PeerStack, "_greet", greet_without)
-        await members.grid.gather()
-        film = await put_and_release(members)
-        before = held(members, "eve") & film
-        await members.leave("ben")
-        await asyncio.sleep(10 * REPAIR_AFTER)
-        assert held(members, "eve") & film == before
-        assert film <= held(members, "ann") & held(members, "cat") & held(members, "dan")
 
     simulate(main, 0)

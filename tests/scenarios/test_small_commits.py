@@ -20,9 +20,7 @@ from capsa.core.catalog.heads import forked
 from capsa.core.claims import ClaimPart, is_page_claim, make_release
 from capsa.core.control.commands import BlocksCommitted
 from capsa.core.keys import Ed25519Key
-from capsa.core.members.features import ABILITIES, CLAIM_BLOCKS
 from capsa.core.messages import Claim, Release
-from capsa.errors import UnknownKindError
 from capsa.node.app import Node
 from capsa.node.control.server import CommandHandlers
 from capsa.node.disk_watch import WatchedWorkers
@@ -101,21 +99,6 @@ def test_a_small_write_to_two_holders_makes_no_further_passes(tmp_path):
     peers = {"Claim with blocks": 2, "Sync": 2}
     work = {"syncs of segments": 4, "transactions of state.db": 8, "signatures": 4, "verifications": 8}
     assert passes == questions | control | peers | work | {"jobs in threads": 13}
-
-
-def test_a_holder_of_an_older_release_gets_the_blocks_once_and_before_their_claim(tmp_path, monkeypatch):
-    monkeypatch.setattr("capsa.node.peer_stack.ABILITIES", tuple(set(ABILITIES) - {CLAIM_BLOCKS}))
-    passes = passes_of_one_write(tmp_path)
-    assert (passes["Put"], passes["Claim"], passes.get("Claim with blocks")) == (2, 2, None)
-
-
-def test_a_node_of_an_older_release_gets_the_blocks_and_their_claim_in_two_requests(tmp_path, monkeypatch):
-    async def refuse(*args):
-        raise UnknownKindError("This node does not know that command.")
-
-    monkeypatch.setattr("capsa.node.control.puts.PutHandlers._commit_blocks", refuse)
-    passes = passes_of_one_write(tmp_path)
-    assert (passes["StoreBlocks"], passes["Commit"], passes["Put"], passes["Claim"]) == (1, 1, 2, 2)
 
 
 def test_small_writes_alone_reveal_a_slow_uplink_and_are_then_forwarded_by_holders(tmp_path):

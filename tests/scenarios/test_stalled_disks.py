@@ -13,7 +13,6 @@ from capsa.api.health.assessment import assess
 from capsa.api.home.node_status import ask_status
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.control.status import Holders, HoldersReply
-from capsa.core.members.features import ABILITIES, DISK_CHECKS
 from capsa.core.messages import Sync
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.members.membership import Members
@@ -179,24 +178,6 @@ def test_a_holder_behind_a_slow_connection_is_not_passed_over(on_hosts):
         stored, seconds = await hosts.write("a", "film", 600_000)
         assert (stored.error, stored.durable, await hosts.stalled("a")) == (None, 3, [])
         assert seconds > 2 * DETECTION_SECONDS
-
-
-@pytest.mark.full
-def test_a_hung_host_of_an_older_release_is_passed_over_until_it_responds(on_hosts, monkeypatch):
-    monkeypatch.setattr("capsa.node.peer_stack.ABILITIES", tuple(set(ABILITIES) - {DISK_CHECKS}))
-    monkeypatch.setattr("capsa.node.disk_watch.DiskWatch.is_hung_for_long", False)
-
-    @on_hosts()
-    async def story(hosts):
-        hosts.host("c").workers.hang(Lane.DISK)
-        assert (await hosts.write("a", "during"))[1] < DETECTION_SECONDS
-        for number in range(100):
-            stored, seconds = await hosts.write("a", f"later {number}", 100)
-            assert (stored.error, seconds < 1) == (None, True)
-            await asyncio.sleep(3)
-        hosts.end_disk_fault("c")
-        await hosts.grid.wait_replicated("a", within=60)
-        assert await hosts.stalled("a") == []
 
 
 @pytest.mark.full

@@ -18,8 +18,7 @@ from capsa.client.puts.moves import Route
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.control.commands import Commit
 from capsa.core.control.copies import Evict, Evicted
-from capsa.errors import NoSpaceError, UnknownKindError
-from capsa.node.copies.offload import Offloader
+from capsa.errors import NoSpaceError
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.members import Content
 from capsa.testing.world.world import simulate
@@ -213,18 +212,11 @@ def test_a_put_that_counted_on_blocks_that_are_dropped_meanwhile_succeeds(among)
         assert await twin == [None] and len(opened) == 1
 
 
-@pytest.mark.parametrize("why", ["no copies", "old node"])
-def test_nothing_leaves(among, monkeypatch, why):
-    async def unknown(*_):
-        raise UnknownKindError("This node does not know that command.")
-
-    if why == "old node":
-        monkeypatch.setattr(Offloader, "_tell_room", unknown)
-
+def test_the_local_copy_stays_if_no_other_copies_are_wanted(among):
     @among("ann ben")
     async def story(net):
         net.write(film=FILM)
-        await net.back_up(local_copy=True, copies=0 if why == "no copies" else 1)
+        await net.back_up(local_copy=True, copies=0)
         assert (await net.back_up(copies=0))["film"].local
         await net.grid.cut_power("ben")
         await net.check_content()

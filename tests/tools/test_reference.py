@@ -109,7 +109,7 @@ def test_a_field_of_an_http_response_is_explained_by_its_docstring():
 
 def test_usage_shows_optional_operands_and_each_action_but_no_hidden_option():
     assert "backup [FOLDER…] " in section("backup")
-    assert "--meant" not in section("backup")
+    assert "--use-fs-snapshot" not in section("backup")
     assert "(--folder PREFIX | --all-folders)" in section("access")
     assert "bin empty [" in section("bin")
     assert "[--version V]" in section("get")

@@ -34,7 +34,6 @@ A method of a client calls one function of these packages, and so does a command
 
 from __future__ import annotations
 
-import os
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
@@ -114,9 +113,6 @@ if TYPE_CHECKING:
     from capsa.core.health.files import Safety
     from capsa.core.keystore.kit import Kit
     from capsa.core.snapshots.rules import KeepRules
-
-# Python finds the module names of earlier releases in `capsa.compat`.
-__path__.append(os.path.join(os.path.dirname(__path__[0]), "compat", "api"))  # noqa: PTH118, PTH120
 
 __all__ = [
     "Absence",

@@ -653,11 +653,6 @@ class AsyncClient(OpenHome):
         """End the warnings about the sectors that parity has corrected, and return the names of their targets."""
         return (await acknowledge(await self._unlocked(), topics=(Topic.BAD_SECTORS,))).bad_sectors
 
-    async def meant(self, folder: StoredPath = "") -> int:
-        """Confirm that the deletions and changes so far were intended. This is the former name of `acknowledge`."""
-        folder = path_text(folder)
-        return await self.acknowledge(folder)
-
     async def empty_trash(self, *, preview: bool = False) -> EmptiedBin:
         """Permanently delete everything in this computer's bin, including other members' removed files.
 

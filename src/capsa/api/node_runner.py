@@ -74,7 +74,6 @@ async def run_node(
     map_port: bool | None = None,
     transports: Sequence[Transport] = (),
     ready: Callable[[Sequence[str]], None] = lambda addresses: None,
-    faces: Sequence[Frontend] = (),
 ) -> None:
     """Run a node inside this program, like `capsa up`, until it is cancelled or stopped by `capsa stop`.
 
@@ -82,8 +81,7 @@ async def run_node(
     and again after `capsa restart`.
 
     Each function in `frontends` is called with an open `AsyncClient` once the node is ready. If a frontend returns, the
-    node keeps running. If it raises an error, the node stops and the error is raised here. `faces` is the former name
-    of `frontends`.
+    node keeps running. If it raises an error, the node stops and the error is raised here.
 
     `map_port` is saved. The first time that it is true, port forwarding is allowed for the current router only.
 
@@ -108,7 +106,7 @@ async def run_node(
         await asyncio.to_thread(apply_option, DataDirectory.open(root).root, map_port)
     # This node serves no web UI.
     save_address(root, "")
-    beside = [_frontend_task(frontend, root) for frontend in (*frontends, *faces)]
+    beside = [_frontend_task(frontend, root) for frontend in frontends]
     while await run_home(
         root, merge_settings(given, root), lambda is_ready: ready(is_ready.listen), beside=beside, plugins=plugins
     ):

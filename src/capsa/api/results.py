@@ -507,8 +507,8 @@ class Balance(Struct, frozen=True):
     kept_by: int
     """The bytes that other members store for you."""
     owners: tuple[OwnerBalance, ...]
-    here: int | None = None
-    """The bytes of your own data on this computer; None if the running node is too old to report them."""
+    here: int = 0
+    """The bytes of your own data on this computer."""
     own_computers: int = 0
     """The bytes of your own data on your other computers."""
 

@@ -19,7 +19,7 @@ from capsa.core.catalog.entries import Entry
 from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.control.commands import COMMIT_REQUESTS, Fetch, FetchSeveral, Heads, PairSession
 from capsa.core.control.packs import CheckFormats
-from capsa.core.control.status import DescribeStanding
+from capsa.core.control.status import DescribeStanding, Standing
 from capsa.core.control.visits import Outages
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import OwnerKeys
@@ -96,6 +96,14 @@ class ControlClient:
         Raises `LostConnectionError` if the node has stopped and does not return in time.
         """
         return (await self.call(message, answer, payload))[0]
+
+    async def check_release(self) -> None:
+        """Raise `UnknownKindError` if the node is older than the previous release.
+
+        Such a node would ignore the fields that it does not know, and so give wrong results without an error. It is
+        recognised by a cheap request that the previous release has introduced.
+        """
+        await self.ask(DescribeStanding(brief=True), Standing)
 
     async def ask_on[M: Message](self, session: Session, message: Message, answer: type[M]) -> M:
         """Send a request over the given session, without retrying.
@@ -178,7 +186,8 @@ class ControlClient:
                 await asyncio.sleep(_RETRY_SECONDS)
             except UnknownKindError:
                 raise UnknownKindError(
-                    "The running node is older than this command.", "Restart it with this version of capsa."
+                    "The running node is an older version of capsa than this command.",
+                    advise("Run `capsa restart`, and try again."),
                 ) from None
 
     async def _call_patiently(self, session: Session, message: Message, payload: Sequence[Buffer]) -> Reply:

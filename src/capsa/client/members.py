@@ -7,12 +7,11 @@ from contextlib import suppress
 
 from capsa.client.link import ControlClient
 from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
-from capsa.core.control.packs import AllowedFormats, CheckFormats
 from capsa.core.ids import NetworkId
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import read_statement
 from capsa.core.signatures import Signed, decode_signed, encode_signed
-from capsa.errors import FormatError, UnknownKindError
+from capsa.errors import FormatError
 
 
 async def read_statements(link: ControlClient) -> list[Signed]:
@@ -50,14 +49,3 @@ async def publish(link: ControlClient, statements: Iterable[Signed]) -> int:
     """
     message = PublishStatements(tuple(map(encode_signed, statements)))
     return (await link.ask(message, StatementsPublished)).told
-
-
-async def ask_allowed_formats(link: ControlClient) -> AllowedFormats:
-    """Ask whether the owner's and the members' computers can read packs and compact pages.
-
-    If the local node is too old to answer, neither format is allowed.
-    """
-    try:
-        return await link.ask(CheckFormats(), AllowedFormats)
-    except UnknownKindError:
-        return AllowedFormats()

@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.core.control.visits import ListOutages, Outages
 from capsa.core.members.named_nodes import NamedNode
-from capsa.errors import LostConnectionError, UnknownKindError, UnreachableError
+from capsa.errors import LostConnectionError, UnreachableError
 from capsa.runtime import loop_time
 
 OUTAGE_SECONDS: Final = 180
@@ -80,8 +80,4 @@ class OutageWaiter:
 
     async def _silent_nodes(self) -> set[NamedNode]:
         seconds = min(OUTAGE_SECONDS, loop_time() - self._created_at)
-        try:
-            return set((await self._ask(ListOutages(round(1000 * seconds)))).nodes)
-        except UnknownKindError:
-            # The running node is of an earlier release.
-            return set()
+        return set((await self._ask(ListOutages(round(1000 * seconds)))).nodes)

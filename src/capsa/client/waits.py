@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, closing
 from typing import Final
 
 from capsa.core.control.targets import DescribeWaits, Waits
-from capsa.errors import CapsaError, UnknownKindError
+from capsa.errors import CapsaError
 from capsa.net.session import Session
 from capsa.runtime import loop_time
 from capsa.suppression import log_suppressed
@@ -49,7 +49,7 @@ class WaitWatcher:
         return _WatchedRequest(self._deadlines, deadline)
 
     async def run(self, report: Callable[[str], None]) -> None:
-        """Watch until cancelled, or until the node turns out to be of a release that cannot be asked.
+        """Watch until cancelled.
 
         `report` gets a sentence when the node begins to wait for an outage to end.
         """
@@ -59,8 +59,6 @@ class WaitWatcher:
             await asyncio.sleep(_POLL_SECONDS)
             try:
                 await self._watch_while_waiting(report)
-            except UnknownKindError:
-                return
             except CapsaError as error:
                 log_suppressed(error, reason="The command's own requests report a node that does not answer.")
             if self._deadlines:

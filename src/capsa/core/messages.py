@@ -91,7 +91,7 @@ class LocalFailure(Failure, frozen=True, array_like=True):
     """
 
     advice: Advice | None = None
-    """The hint for all frontends; None if a node of release 0.4.0 or earlier has answered."""
+    """The hint for all frontends; None if a node that is too old for this command has answered."""
 
     @classmethod
     def of(cls, error: CapsaError) -> Failure:

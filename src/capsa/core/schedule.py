@@ -100,7 +100,7 @@ def describe_slower(reason: str) -> str:
 
 
 class RunOrder(Struct, frozen=True):
-    """The input of the child process that runs one scheduled backup. Nodes of earlier releases send it, too."""
+    """The input of the child process that runs one scheduled backup. A node of the previous release sends it, too."""
 
     home: str
     """The path of the data directory."""

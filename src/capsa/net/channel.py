@@ -138,6 +138,11 @@ class Channel(ABC):
         elif self._connection is not None:
             self._connection.close()
 
+    @property
+    def is_closing(self) -> bool:
+        """Whether the channel was closed or aborted, even if its connection has not ended yet."""
+        return self._closing
+
     def abort(self, error: CapsaError | None = None) -> None:
         """Close the channel at once, and report `error` to its owner."""
         if self._error is None:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from enum import Enum, StrEnum, auto
+from collections.abc import Sequence
+from enum import StrEnum
 from typing import Final, Protocol
 
 from msgspec import Struct
@@ -40,17 +40,6 @@ LOCAL: Final = Peer(NodeId(b""), None, admitted=True)
 """The other end of a control channel: a process of the same user on this computer."""
 
 
-class Standing(Enum):
-    """Whether a session may be used, depending on how current the network secret of its handshake is."""
-
-    CURRENT = auto()
-    """The session may be used without restriction."""
-    OUTDATED = auto()
-    """The session uses an old secret. The peer is to be sent the newer secret, and to reconnect with it."""
-    ENDED = auto()
-    """The session must be closed, because its secret has expired and the peer cannot receive a newer one."""
-
-
 class Authenticator(Protocol):
     """Proves this side's identity, and checks that of others. All methods return at once."""
 
@@ -78,8 +67,8 @@ class Authenticator(Protocol):
         """Whether an authenticated peer is still a member. It may have been revoked since its handshake."""
         ...
 
-    def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-        """Decide whether a session may be used that a member with the given protocol features opened with `secret`."""
+    def is_superseded(self, secret: bytes) -> bool:
+        """Whether a newer secret is known, which a member that has connected with `secret` must get and use."""
         ...
 
     def hear_secret(self, peer: Peer, secret: bytes) -> None:
@@ -127,8 +116,8 @@ class SharedSecret:
     def is_member(self, peer: Peer) -> bool:
         return True
 
-    def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-        return Standing.CURRENT
+    def is_superseded(self, secret: bytes) -> bool:
+        return False
 
     def hear_secret(self, peer: Peer, secret: bytes) -> None:
         """Do nothing: this secret never changes."""

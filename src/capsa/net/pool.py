@@ -33,7 +33,7 @@ from capsa.net.addresses import AddressMemory, OtherNodeError, OwnAddressError
 from capsa.net.base import Listener, NoTransportError, Server, Transport
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.dialler import fail, order_addresses, race, resolve
-from capsa.net.identity import Authenticator, Role
+from capsa.net.identity import Authenticator, Peer, Role
 from capsa.net.memory import BulkMemory
 from capsa.net.rpc import Answer
 from capsa.net.secret_choice import SecretChooser
@@ -84,6 +84,8 @@ class Pool(Server):
     - `keep` returns whether a node's idle session must stay open even when there are too many sessions.
     - `worked` records the addresses at which nodes have answered.
     - `greet` builds our hello. By default, that has the protocol version, a random boot id and `features`.
+    - `check_hello` gets each peer's hello before the session is used. If it raises, the session is refused with that
+      error, which a peer that has dialled gets as its reply.
     - `make_session` creates the session for each dialled or accepted connection.
     """
 
@@ -97,6 +99,7 @@ class Pool(Server):
         messages: Sequence[type[Message]] = PEER_MESSAGES,
         greet: Callable[[Session], Hello] | None = None,
         features: tuple[str, ...] = (),
+        check_hello: Callable[[Peer, Hello], None] = lambda peer, hello: None,
         on_open: Callable[[Session], None] = _nothing,
         on_close: Callable[[Session], None] = _nothing,
         on_rival: Callable[[Session, Session], None] = _end_old,
@@ -113,6 +116,7 @@ class Pool(Server):
         self._static_private = entropy.take(32)
         boot = entropy.take(16)
         self._greet = greet or (lambda session: Hello(VERSION, 0.0, boot, features, observed=session.remote))
+        self._check_hello = check_hello
         self._on_open = on_open
         self._on_close = on_close
         self._on_rival = on_rival
@@ -223,6 +227,7 @@ class Pool(Server):
         self._shut_out_until = float("-inf")
         if not isinstance(reply.body, Hello):
             raise ProtocolError(f"The node at {address} did not answer the greeting.")
+        self._check_hello(session.peer, reply.body)
         if await self._secrets.renew(session, address, reply.body, seconds=DIAL_TIMEOUT_SECONDS, last=last):
             session.close()
             async with self._authenticated_session(address, session.peer.node) as renewed:
@@ -400,11 +405,13 @@ class Pool(Server):
     async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
         """Answer hellos; pass on other requests once the peer has said hello."""
         if isinstance(message, Hello):
+            self._check_hello(session.peer, message)
             hello = self._secrets.greet(session, message, self._greet(session))
             if not session.outdated:
                 self._register_session(session, message)
             return hello, ()
-        if session.hello is None and not session.dialled:
+        # A dialled peer's first requests follow its hello closely, and may still arrive after that was refused.
+        if session.hello is None and (not session.dialled or session.channel.is_closing):
             raise BusyError("Say hello first.")
         self._secrets.check(session, message)
         return await self._handler(session, message, payload)

@@ -14,7 +14,6 @@ from typing import Final
 from weakref import WeakKeyDictionary
 
 from capsa.core.ids import NodeId
-from capsa.core.members.features import RELAYED
 from capsa.core.messages import Pong
 from capsa.core.peers.relays import (
     PIECE_SIZE_MAX,
@@ -70,8 +69,6 @@ class Relay:
             raise RefusedError("This node does not relay the connection.")
         if target is None or target is session or target.closed or is_relayed(target.remote):
             raise UnreachableError("This node is not connected to that one.")
-        if target.hello is None or RELAYED not in target.hello.features:
-            raise UnreachableError("That node accepts no relayed connections.", "Update capsa there.")
         opened = sum(passed.ends[0] is session for passed in self._circuits.values())
         if len(self._circuits) >= self._limit or opened >= max(1, self._limit // 2):
             raise BusyError("This node has reached its limit of relayed connections.")

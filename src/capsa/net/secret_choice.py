@@ -17,7 +17,7 @@ from capsa.core.messages import Hello, Message
 from capsa.errors import LostConnectionError, NotMemberError, ProtocolError
 from capsa.net.base import Transport
 from capsa.net.dialler import connect
-from capsa.net.identity import Authenticator, Standing
+from capsa.net.identity import Authenticator
 from capsa.net.session import Session
 
 SECRETS_TRIED: Final = 4
@@ -83,17 +83,11 @@ class SecretChooser:
     def greet(self, session: Session, theirs: Hello, ours: Hello) -> Hello:
         """Return our reply to a peer's hello, with the feature `HAS_NEWER` if the session uses an outdated secret.
 
-        Such a session may then only exchange secrets. Raises `NotMemberError` if the secret has expired.
+        Such a session may then only exchange secrets. Raises `NotMemberError` if the peer was revoked.
         """
-        match self._standing(session, theirs):
-            case Standing.CURRENT:
-                return ours
-            case Standing.OUTDATED if session.hello is not None and not session.outdated:
-                # A repeated hello only asks for the time, and its sender continues to use the session.
-                return ours
-            case Standing.ENDED:
-                session.retire()
-                raise _too_old()
+        # A repeated hello only asks for the time, and its sender continues to use the session.
+        if not self._has_old_secret(session) or (session.hello is not None and not session.outdated):
+            return ours
         session.outdated, session.hello = True, theirs
         # The retired session closes by itself once the secrets have been exchanged.
         session.retire()
@@ -110,16 +104,15 @@ class SecretChooser:
         Raises `NotMemberError` if no session is possible, for example because the peer was revoked since the handshake.
         It is also raised if another reconnection is needed although `last` is set.
         """
-        standing, has_newer = self._standing(session, theirs), HAS_NEWER in theirs.features
-        if standing is Standing.ENDED:
-            raise _too_old()
-        if standing is Standing.CURRENT and not has_newer:
+        has_old_secret = self._has_old_secret(session)
+        has_newer = HAS_NEWER in theirs.features
+        if not has_old_secret and not has_newer:
             return False
         session.outdated = True
         if last:
             raise NotMemberError(f"The node at {address} takes no newer secret of the network.")
         self._begin_with(address, self._authenticator.secret)
-        if standing is Standing.OUTDATED:
+        if has_old_secret:
             await session.call(TakeSecret(self._authenticator.secret), timeout=seconds)
         if has_newer:
             reply = await session.call(GetSecrets(), timeout=seconds)
@@ -129,17 +122,11 @@ class SecretChooser:
             self._begin_with(address, reply.body.secrets[0])
         return True
 
-    def _standing(self, session: Session, theirs: Hello) -> Standing:
+    def _has_old_secret(self, session: Session) -> bool:
         if not session.peer.admitted:
             # This session only serves admission. The peer proves its membership in its next session.
-            return Standing.CURRENT
+            return False
         if not self._authenticator.is_member(session.peer):
             session.retire()
             raise NotMemberError("The other side is no longer a member.")
-        return self._authenticator.standing(session.channel.secret, theirs.features)
-
-
-def _too_old() -> NotMemberError:
-    return NotMemberError(
-        "The secret of the network was changed, and one of two nodes cannot take a new one.", "Update capsa there."
-    )
+        return self._authenticator.is_superseded(session.channel.secret)

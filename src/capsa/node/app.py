@@ -62,19 +62,19 @@ class Node:
         clock: Clock,
         entropy: Entropy,
         workers: Workers,
+        places: Places,
         control: Transport | None = None,
         discovery: Discovery | None = None,
         router: RouterLink | None = None,
         upload: RateLimit | None = None,
         bucket: Bucket | None = None,
-        places: Places | None = None,
         probe: MachineProbe | None = None,
     ) -> None:
         """Create a node from its dependencies, without starting it.
 
         `upload` is the rate limit that the transports obey, which the owner can change at runtime. If `bucket` is
-        given, the block store is kept in that bucket. `places` opens backup targets; without it, the node uses no
-        targets. Without `probe`, the node never pauses automatically.
+        given, the block store is kept in that bucket. `places` opens backup targets. Without `probe`, the node
+        never pauses automatically.
 
         Commands connect through the `control` transport, or else through one of `transports`. The transport for local
         sockets must not be in `transports`, because those dial addresses that other nodes supply.
@@ -118,8 +118,7 @@ class Node:
         except BaseExceptionGroup as errors:
             raise leading(errors) from None
         finally:
-            if self._places is not None:
-                await self._places.aclose()
+            await self._places.aclose()
 
     async def _run(self, context: NodeContext, ready: Callable[[Ready], None]) -> None:
         config = context.config
@@ -137,13 +136,11 @@ class Node:
         self._pause = replication.pause
         await replication.open()
         maintenance = Maintenance(context, peers, replication)
-        targets = None
-        if self._places is not None:
-            targets = TargetKeeper(context, peers, replication, maintenance, self._places)
-            await targets.open()
+        targets = TargetKeeper(context, peers, replication, maintenance, self._places)
+        await targets.open()
 
         def stores_remotely() -> bool:
-            records = () if targets is None else targets.registry.records.values()
+            records = targets.registry.records.values()
             has_remote = any(one.address.kind.uses_network for one in records)
             return has_remote or context.storage.bucket is not None or bool(peers.members.others())
 
@@ -163,8 +160,7 @@ class Node:
             group.create_task(context.storage.guests.run())
             group.create_task(disk_watch.run())
             group.create_task(peers.serve(handlers.handle, replication.on_connected))
-            if targets:
-                group.create_task(targets.run())
+            group.create_task(targets.run())
             group.create_task(commands.run())
             await peers.listeners.listen()
             if config.control is not None:

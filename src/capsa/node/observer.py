@@ -25,7 +25,7 @@ class NodeObserver(Component):
         peers: PeerStack,
         replication: ReplicationStack,
         maintenance: Maintenance,
-        targets: TargetKeeper | None,
+        targets: TargetKeeper,
     ) -> None:
         super().__init__(context)
         self._peers = peers
@@ -53,8 +53,6 @@ class NodeObserver(Component):
         )
 
     async def _disks(self) -> list[TargetDisk]:
-        if self._targets is None:
-            return []
         lines = [await self._targets.describe(record) for record in list(self._targets.registry.records.values())]
         return [
             TargetDisk(

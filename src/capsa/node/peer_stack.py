@@ -39,6 +39,7 @@ from capsa.node.peers.links import Links
 from capsa.node.peers.listeners import Listeners
 from capsa.node.peers.liveness import Liveness
 from capsa.node.peers.neighbours import Neighbours
+from capsa.node.peers.outdated import OutdatedNodes
 from capsa.node.peers.port_mapper import PortMapper
 from capsa.node.peers.reachability import Reachability
 from capsa.node.peers.relays import Relays
@@ -76,6 +77,7 @@ class PeerStack:
         self.reputations = Reputations(context)
         self.liveness = Liveness(context, members, self.reputations)
         self.admissions = Admissions(context, members)
+        self.outdated = OutdatedNodes(members)
         self.duplicates = Duplicates(config, boot)
         self.relays = relays = Relays(config.node, limit=config.relay, pool=lambda: self.pool, entropy=entropy)
         self._addresses = AddressBookStore(context)
@@ -93,6 +95,7 @@ class PeerStack:
                 *QUORUM_MESSAGES,
             ),
             greet=self._greet,
+            check_hello=self.outdated.check,
             on_open=self._opened,
             on_close=self._closed,
             on_rival=self.duplicates.suspect,
@@ -105,10 +108,10 @@ class PeerStack:
         self.disks = PeerDisks(pool, config.timing)
         self.gossiper = gossiper = Gossiper(context, pool, members, links, self.disks)
         self.quorum = Quorum(context, pool, members, links, gossiper, self.disks)
-        self.features = features = NodeFeatures(context, pool, members, gossiper)
-        self.secret_exchange = SecretExchange(context, pool, members, secrets, gossiper, features)
+        self.features = features = NodeFeatures(context, members, gossiper)
+        self.secret_exchange = SecretExchange(context, pool, members, secrets, gossiper)
         self.publications = PublicationExchange(context, pool, members)
-        self.witness = TakeoverWitness(context, members, gossiper, features)
+        self.witness = TakeoverWitness(context, members, gossiper)
         self.reachability = Reachability(context, pool, members)
         self.routes = Routes(context, pool, members, on_moved=self._moved)
         self.listeners = listeners = Listeners(context, pool, members, gossiper.announce, features.tell)
@@ -165,7 +168,6 @@ class PeerStack:
     def _opened(self, session: Session) -> None:
         self.members.floods.on_connected(self.members.roster.owner_of(session.peer.node))
         back = self.gossiper.prober.is_back(session)
-        self.features.on_connected(session)
         self.admissions.opened(session)
         self.gossiper.opened(session)
         self.clocks.on_connected(session)

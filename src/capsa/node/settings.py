@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Final
 
 from msgspec import Struct
 
@@ -84,6 +85,10 @@ class Timing(Struct, frozen=True):
         return math.ceil(self.bin / 86400)
 
 
+PAGE_ALLOWANCE: Final = 64 * 1024 * 1024
+"""The bytes of catalog pages accepted beyond the quota for each owner. That is enough for about 200,000 files."""
+
+
 @dataclass(frozen=True, slots=True, repr=False)
 class NodeConfig:
     """The identity and settings with which a node is started."""
@@ -131,17 +136,14 @@ class NodeConfig:
     batch_rate: int = BATCH_RATE
     page_size: int = PAGE_BLOCK_SIZE_MAX
     """The maximum size in bytes of a block with a file's tree page. Offloading keeps blocks up to this size locally."""
-    has_page_allowance: bool = True
-    """Whether the node accepts the blocks of catalogs even beyond its storage limits.
-
-    Simulations turn this off to imitate capsa 0.2.0.
-    """
+    page_allowance: int = PAGE_ALLOWANCE
+    """The bytes of each owner's catalog that the node accepts even beyond its storage limits."""
     repair_share: float = REPAIR_PERCENT / 100
     """The fraction of the time during which background repairs may use the network."""
     offload_when_full: bool = False
     """Whether the node hands data to the owner's emptier hosts when its disk runs full."""
-    packs: bool | None = None
-    """Whether commands write packs. None enables packs once all nodes that must read them support them."""
+    packs: bool = True
+    """Whether commands write packs and compact catalog pages."""
     needs_quorum: bool = False
     """Whether reads and writes must reach a majority of the owner's hosts."""
     pause_rules: PauseRules = field(default_factory=PauseRules)

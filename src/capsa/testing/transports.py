@@ -407,7 +407,3 @@ TRANSPORT_CHECKS: tuple[TransportCheck, ...] = (
     check_many_connections,
     check_a_cancelled_dial_leaves_nothing,
 )
-
-# Earlier releases had these names, by which the tests of a transport may select or leave out a check.
-check_accepted_connections_outlive_the_door: Final = check_accepted_connections_outlive_the_listener
-check_a_door_opens_again: Final = check_a_listener_opens_again

@@ -32,7 +32,7 @@ def test_every_field_of_the_settings_can_be_written_in_a_keep_table():
 def test_every_argument_is_an_option_of_the_command():
     add_options(parser := ArgumentParser())
     options = vars(parser.parse_args([])).keys()
-    assert BackupArguments.__annotations__.keys() - options == {"keep", "meant"}, "add it to the command's add_options"
+    assert BackupArguments.__annotations__.keys() - options == {"keep"}, "add it to the command's add_options"
     assert (options & KEEP_SETTINGS.keys()) - BackupArguments.__annotations__.keys() == {"key"}
 
 

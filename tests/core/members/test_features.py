@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from itertools import permutations
 
-import pytest
-
 from capsa.core.gossip.sync import Gossip
-from capsa.core.ids import NodeId
-from capsa.core.members.features import FEATURES, latest_features, nodes_without
+from capsa.core.members.features import FEATURES, latest_features
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import FEATURES_MAX, revoke, sign_features
 from capsa.core.messages import Sync
@@ -33,22 +30,6 @@ def test_the_newest_statement_of_each_device_counts_in_any_order() -> None:
 def test_two_statements_of_one_second_count_alike_everywhere() -> None:
     said = [says("ann", 1, "a"), says("ann", 1, "b")]
     assert latest_features(said) == latest_features(said[::-1])
-
-
-@pytest.mark.parametrize(
-    ("can", "waited_for"),
-    [
-        ({}, [ANN, BEN]),
-        ({ANN: ("new",)}, [BEN]),
-        ({ANN: ("new",), BEN: ("old",)}, [BEN]),
-        ({ANN: ("old", "new"), BEN: ("new",), NodeId(bytes(32)): ()}, []),
-    ],
-    ids=["nobody has said anything", "one", "another feature", "all who must read it"],
-)
-def test_a_newer_form_waits_for_all_who_must_read_it(
-    can: dict[NodeId, tuple[str, ...]], waited_for: list[NodeId]
-) -> None:
-    assert nodes_without("new", [ANN, BEN], can) == sorted(waited_for)
 
 
 def test_a_later_statement_of_features_is_read_and_one_that_cannot_be_is_passed_on_among_the_statements() -> None:

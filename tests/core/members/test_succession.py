@@ -139,16 +139,15 @@ def test_what_a_witness_objects_to() -> None:
     succession = roster.succession
 
     def says(witness: str, **changes: object) -> str:
-        asked = {"witness": cast.owner(witness), "members": members, "outdated": (), **changes}
+        asked = {"witness": cast.owner(witness), "members": members, **changes}
         return objection(succession, taken, **asked)  # type: ignore[arg-type]
 
     assert says("c") == says("d") == ""
     assert "no witness" in says("e")
-    assert "older capsa" in says("c", outdated=[cast.node("d")])
     assert "not a member" in says("c", members=members - {cast.owner("b")})
     assert taken.digest != digest(late)
     displaced = type(taken)(digest(late), late.signer, type(taken.body)(digest(old), (), NOW))
-    assert "another" in objection(succession, displaced, witness=cast.owner("d"), members=members, outdated=())
+    assert "another" in objection(succession, displaced, witness=cast.owner("d"), members=members)
 
 
 # --- whatever came first -------------------------------------------------------------------------

@@ -140,12 +140,6 @@ def test_an_option_with_a_value_or_a_word_of_restic_gets_a_hint(words: list[str]
     assert hint in caught.value.hint
 
 
-@pytest.mark.parametrize("typed", ["{}", "{} photos", "--json {} --home x", "backup docs --{}"])
-def test_the_former_name_of_acknowledge_works_and_is_not_listed(typed: str) -> None:
-    assert parse(typed.format("meant").split()) == parse(typed.format("acknowledge").split())
-    assert "meant" not in help_on(None) + help_on("backup")
-
-
 @pytest.mark.parametrize("words", [["schedule"], ["help", "schedule"]])
 def test_the_word_schedule_leads_to_the_option_of_backup(tmp_path, words):
     assert "'capsa backup FOLDER --daily 03:00'" in run(tmp_path, *words).stderr

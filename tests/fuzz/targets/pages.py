@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
-from msgspec.structs import astuple
 
 from capsa.api.home.backup_settings import folder_table
 from capsa.core.backup.records import SettingsRecord, describe_backup
@@ -150,7 +149,7 @@ def _settings(data: bytes) -> None:
 
 def _targets(data: bytes) -> None:
     record = TargetsRecord.parse(data)
-    assert astuple(TargetsRecord.parse(record.encode())) == astuple(record)  # a `MixedRecord` changes its class
+    assert TargetsRecord.parse(record.encode()) == record
     assert all(advise_on_target(one).text.isprintable() for one in record.targets)
 
 

@@ -139,11 +139,8 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         {Invariant.NOTHING_OLD},
         Edit(
             "node/members/secrets.py",
-            """
-        if SECRETS in features:
-            return Standing.OUTDATED
-""",
-            "\n",
+            "return secret not in self._heard.values() and rank <",
+            "return False and rank <",
         ),
         needs=_a_new_secret,
         workload=WORKLOAD,

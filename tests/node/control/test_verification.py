@@ -18,8 +18,7 @@ from capsa.core.control.copies import Repairs, RepairsReply
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import ClaimId
 from capsa.core.messages import HaveWhole, HeldWhole
-from capsa.errors import UnknownKindError
-from capsa.node.control.verification import Verifier
+from capsa.errors import BusyError
 from capsa.node.copies.replicator import Replicator
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.state.copies import HeldBlocks
@@ -73,11 +72,6 @@ async def put_film(client: Client, network: Network, *names: str) -> None:
             file.write(bytes([data[-1] ^ 1]))
 
 
-async def unknown(*_: object) -> None:
-    """Answer as a node that is too old for a request."""
-    raise UnknownKindError("This kind of message is not known here.")
-
-
 @pytest.mark.gate
 async def test_whole_copies_are_proven(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob cid") as network, network.client("ann") as ann:
@@ -88,7 +82,7 @@ async def test_whole_copies_are_proven(tmp_path: Path) -> None:
             assert (film.copies, film.missing, film.damaged) == (WHOLE, 0, 0)
             assert film.blocks > 15
             assert (small.copies, small.blocks, small.missing) == (WHOLE, 1, 0)
-            assert not verifier.away and not verifier.sampled
+            assert not verifier.away
 
 
 @pytest.mark.gate
@@ -118,12 +112,15 @@ async def test_a_copy_whose_sample_is_wrong_is_read_whole_and_made_again(tmp_pat
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("older", [False, True])
+@pytest.mark.parametrize("cannot_read_whole", [False, True])
 async def test_damage_at_home_is_not_held_against_the_holders(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, older: bool
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cannot_read_whole: bool
 ) -> None:
-    if older:
-        monkeypatch.setattr(PeerHandlers, "_have_whole", unknown)
+    async def refuse(*_: object) -> None:
+        raise BusyError("This node is busy.")
+
+    if cannot_read_whole:
+        monkeypatch.setattr(PeerHandlers, "_have_whole", refuse)
     async with live(tmp_path, "ann bob cid") as network, network.client("ann") as ann:
         await put_film(ann, network, "ann")
         [film], _ = await verify(ann, network)
@@ -193,26 +190,6 @@ async def test_what_is_found_lost_while_a_repair_begins_is_made_again(
         await repaired(ann)
         [film], _ = await verify(ann, network, deep=True)
         assert not late and (film.missing, film.copies) == (0, CopyStatus(2, 2))
-
-
-@pytest.mark.gate
-async def test_an_older_holder_proves_samples(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(PeerHandlers, "_have_whole", unknown)
-    async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
-        await put_film(ann, network)
-        [film], verifier = await verify(ann, network, deep=True)
-        assert film.copies == CopyStatus(2, 2)
-        assert [line.name for line in verifier.sampled.values()] == ["bob"]
-
-
-@pytest.mark.gate
-async def test_an_older_node_of_this_home_is_to_be_restarted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Verifier, "__init__", lambda verifier, *parts: setattr(verifier, "handlers", {}))
-    async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
-        await ann.put(write(tmp_path / "film", noise(10)), "film")
-        with pytest.raises(UnknownKindError) as caught:
-            await verify(ann, network)
-        assert "Restart it" in caught.value.hint
 
 
 @pytest.mark.gate

@@ -30,7 +30,7 @@ class Pair:
 
     def __init__(self, segments: SegmentStore, *, seen_max: int = 10) -> None:
         config = cast(Any, SimpleNamespace(network=NETWORK, timing=Timing()))
-        peers: Any = SimpleNamespace(links=self, features=self)
+        peers: Any = SimpleNamespace(links=self)
         self.holder = InventorySums(stub_context(config, segments=segments), rate=math.inf)
         self._comparing = InventoryComparer(
             stub_context(config, segments=self), peers, rate=math.inf, seen_max=seen_max
@@ -71,9 +71,6 @@ class Pair:
         tell: Any = self.holder.tell if isinstance(message, GetSums) else self.holder.answer_part_sums
         answer, _ = await tell(self, message, memoryview(b""))
         return self.answers.get(type(message), answer)
-
-    def can(self, node: NodeId, feature: str) -> bool:
-        return True
 
     async def released_by_part(self, digests: Sequence[bytes]) -> dict[bytes, list[ClaimId]]:
         return dict.fromkeys(digests, self.released)

@@ -58,7 +58,6 @@ class Scarce:
 def orphan_repair(scarce: Scarce, state: State) -> OrphanRepair:
     """The repair of a node that holds `PARTS`, while one other node is lost for good."""
     peers: Any = SimpleNamespace(
-        features=None,
         links=None,
         members=SimpleNamespace(roster=SimpleNamespace(owners_without=lambda nodes: ())),
         liveness=SimpleNamespace(

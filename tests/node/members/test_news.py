@@ -62,6 +62,7 @@ class Scene:
             "members": SimpleNamespace(
                 admitted=False,
                 table=SimpleNamespace(
+                    allow_probing=lambda node: None,
                     tick=lambda now, connected: TickResult([], []),
                     heard=lambda node, now: None,
                     probing=False,

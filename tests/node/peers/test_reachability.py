@@ -10,8 +10,7 @@ from typing import Any, cast
 
 import pytest
 
-from capsa.core.members.features import DIAL_BACK
-from capsa.core.messages import DialBack, DialledBack, Hello, Message
+from capsa.core.messages import DialBack, DialledBack, Message
 from capsa.net.rpc import Reply
 from capsa.node.peers.reachability import ASK_AGAIN_SECONDS, Reachability
 from capsa.node.settings import Timing
@@ -54,12 +53,10 @@ class Member:
         *,
         remote: str = "tcp://192.168.1.2:4747",
         dialled: bool = True,
-        features: tuple[str, ...] = (DIAL_BACK,),
     ) -> None:
         self.works = works
         self.remote = remote
         self.dialled = dialled
-        self.hello = Hello(1, 0.0, bytes(16), features)
         self.asked = 0
 
     async def call(self, message: Message, *, timeout: float) -> Reply:
@@ -79,7 +76,6 @@ OUTSIDE = "tcp://8.8.8.8:4747"
         ([Member(False), Member(None)], "no", [1, 1]),
         ([Member(False), Member(False), Member(False), Member(True)], "no", [1, 1, 1, 0]),
         ([Member(True), Member(False, remote=OUTSIDE)], "no", [0, 1]),
-        ([Member(True, features=())], "unknown", [0]),
         ([Member(True, remote="wss://8.8.8.8:443/capsa")], "unknown", [0]),
         ([Member(True, remote="relay://a/b"), Member(True, remote="relay://a/b", dialled=False)], "unknown", [0, 0]),
         ([Member(False), Member(False, dialled=False)], "unknown", [0, 0]),

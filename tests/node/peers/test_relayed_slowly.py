@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from capsa.core.members.features import RELAY, RELAYED
+from capsa.core.members.features import RELAY
 from capsa.core.messages import Ping, Pong
 from capsa.net.throttle import LimitedTransport, RateLimit
 from capsa.testing.world.loop import run
@@ -24,7 +24,7 @@ def test_a_slow_line_behind_a_relay_takes_its_time() -> None:
         network = MemoryNetwork()
         slow = LimitedTransport(network, None, RateLimit(RATE))
         async with members(network, "memory:r", "ra") as (relay, near):
-            far = Member("b", slow, limit=LIMIT, features=(RELAYED, RELAY))
+            far = Member("b", slow, limit=LIMIT, features=(RELAY,))
             async with asyncio.TaskGroup() as group:
                 owned = group.create_task(far.run())
                 await far.pool.dial("memory:r")

@@ -8,7 +8,6 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from capsa.core.members.features import RELAY, RELAYED
 from capsa.core.messages import Ping, Pong
 from capsa.core.peers.relays import PIECE_SIZE_MAX, PIECES_MAX, OfferRelayed, OpenRelayed, RelayAddress, Relayed
 from capsa.errors import BusyError, LostConnectionError, NotFoundError, ProtocolError, RefusedError, UnreachableError
@@ -135,21 +134,16 @@ async def test_a_connection_that_ended_takes_no_place() -> None:
             await until(lambda: not len(relay.relays))
 
 
-@pytest.mark.parametrize(
-    ("limit", "features", "error"),
-    [(0, (RELAY, RELAYED), RefusedError), (8, (RELAY,), UnreachableError)],
-    ids=["a relay whose operator wants none", "a target of an older version"],
-)
-async def test_what_a_relay_refuses(limit: int, features: tuple[str, ...], error: type[Exception]) -> None:
-    async with members(MemoryNetwork(), "memory:r", "rab", limit=limit, features=features) as (relay, near, far):
+async def test_a_relay_whose_operator_wants_none_refuses() -> None:
+    async with members(MemoryNetwork(), "memory:r", "rab", limit=0) as (relay, near, far):
         await far.accept()
-        with pytest.raises(error):
+        with pytest.raises(RefusedError):
             await near.pool.sessions[relay.node].call(OpenRelayed(bytes(16), far.node), timeout=5)
         assert not any(isinstance(message, OfferRelayed) for message in far.seen)
 
 
 async def test_members_that_pass_nothing_on_are_not_asked() -> None:
-    async with members(MemoryNetwork(), "memory:r", "rab", features=(RELAYED,)) as (_, near, far):
+    async with members(MemoryNetwork(), "memory:r", "rab", features=()) as (_, near, far):
         assert near.relays.addresses(far.node) == ()
 
 

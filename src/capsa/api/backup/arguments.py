@@ -92,8 +92,6 @@ class BackupArguments(TypedDict, total=False):
     """Have the node watch the folder, and back it up after every change."""
     acknowledge: bool
     """Allow an empty folder, a mass change, or a disk that is no longer mounted inside the folder."""
-    meant: bool
-    """The former name of `acknowledge`, which allows an empty folder, a mass change or an unmounted disk."""
     adopt: bool
     """Continue an existing backup of the same name from this folder, although it was made from another folder."""
     dry_run: bool

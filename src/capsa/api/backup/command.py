@@ -98,7 +98,7 @@ async def backup(
         None if "time" in options else saved, path, stored_path, options, began, is_scheduled=is_scheduled
     )
     flags: dict[str, Any] = {name: options.get(name, False) for name in ("dry_run", "reread", "verbose")}
-    flags["acknowledged"] = options.get("acknowledge", False) or options.get("meant", False)
+    flags["acknowledged"] = options.get("acknowledge", False)
     flags["exclude_files"] = exclude_files or ExcludeFiles()
     flags["on_notice"] = on_notice
     request = BackupRequest(settings, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)

@@ -19,7 +19,7 @@ from capsa.core.control.catalog import FindOldHeads
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange, OwnChange
 from capsa.core.messages import OldHeads
-from capsa.errors import CapsaError, DiskError, IntegrityError, UnknownKindError
+from capsa.errors import CapsaError, DiskError, IntegrityError
 from capsa.runtime import Lane
 from capsa.stores.health_records import RecordKind, as_json, as_msgpack, name_for
 from capsa.suppression import log_suppressed, suppress_and_log
@@ -143,9 +143,6 @@ async def _first_watch(connection: CommandContext, contents: CurrentContents) ->
     try:
         first = (await link.ask(FindOldHeads(0, here), OldHeads)).first
         heads = (await link.ask(FindOldHeads(first + 1, here), OldHeads)).heads
-    except UnknownKindError:
-        # A node of an earlier release keeps no history.
-        return ChangeWatch(contents.lamport, contents.lamport)
     except (IntegrityError, DiskError) as error:
         log_suppressed(error, reason="Without a readable history, every change since the first backup is counted.")
         return ChangeWatch(0, 0)

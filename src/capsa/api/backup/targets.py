@@ -37,7 +37,7 @@ from capsa.core.control.commands import Done
 from capsa.core.control.targets import DeviceMark, RelyOnTarget, RemovalsCopied
 from capsa.core.copies.grades import Grade
 from capsa.core.messages import LIST_MAX
-from capsa.core.targets.record import VERSION, MixedRecord, RecordedTarget, TargetsRecord, in_recorded_order
+from capsa.core.targets.record import VERSION, RecordedTarget, TargetsRecord, in_recorded_order
 from capsa.core.targets.removals import find_removals
 from capsa.errors import CapsaError
 from capsa.suppression import log_suppressed, suppress_and_log
@@ -71,7 +71,7 @@ async def store_targets(connection: CommandContext, forget: Collection[str] = ()
             is_lost = await is_record_released(link, contents, home.node, TargetsRecord)
         else:
             is_lost = bool(await find_recorded(contents, [home.node], TargetsRecord))
-        if is_lost or isinstance(stored, MixedRecord) or (targets, marks) != (stored.targets, stored.forgotten):
+        if is_lost or (targets, marks) != (stored.targets, stored.forgotten):
             record = TargetsRecord(VERSION, home.node, int(connection.clock.now()), targets, marks)
             await write_settings_record(connection.files(), record)
             # Count the files again. Otherwise a status with locked keys would mistake the new record for a file.

@@ -58,7 +58,6 @@ class BlockingMethods:
     acknowledge_bad_sectors = blocking_method(AsyncClient.acknowledge_bad_sectors)
     acknowledge_lost_catalogs = blocking_method(AsyncClient.acknowledge_lost_catalogs)
     acknowledge_unreadable_records = blocking_method(AsyncClient.acknowledge_unreadable_records)
-    meant = blocking_method(AsyncClient.meant)
 
     albums = blocking_method(AsyncClient.albums)
     publish = blocking_method(AsyncClient.publish)

@@ -426,9 +426,6 @@ class BlockingMethods:
     def acknowledge_unreadable_records(self) -> list[str]:
         """Discard the health records that cannot be read, and return their paths within the data directory."""
 
-    def meant(self, folder: StoredPath = "") -> int:
-        """Confirm that the deletions and changes so far were intended. This is the former name of `acknowledge`."""
-
     def albums(self) -> list[Album]:
         """Return the folders that members have published. `ls`, `browse`, `get` and `open` accept their paths."""
 

@@ -25,11 +25,10 @@ from capsa.client.compaction.estimate import IncrementalSurvey, Spans
 from capsa.client.compaction.survey import CompactionRules, Survey
 from capsa.client.copies.replication import cached_summary
 from capsa.client.listings.publications import read_publications
-from capsa.client.members import ask_allowed_formats
 from capsa.client.needs.offload import ask_room
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.commands import Done
-from capsa.core.control.packs import ForgetPieces
+from capsa.core.control.packs import AllowedFormats, CheckFormats, ForgetPieces
 from capsa.core.copies.offload import window_size
 from capsa.core.files.pack_usage import Rewrite
 from capsa.core.files.pages import DEFAULT_SHAPE
@@ -145,7 +144,7 @@ async def _compact(
     async with snapshot_service(connection) as snapshots, compaction_lock(connection.home.root):
         on_begin()
         first = survey = await _survey(connection, puts=puts)
-        may_pack = (await ask_allowed_formats(connection.link)).for_owner
+        may_pack = (await connection.link.ask(CheckFormats(), AllowedFormats)).for_owner
         left = _live_size(first) if asked else max(_MOVED_MAX, _live_size(first) // _AUTOMATIC_DIVISOR)
         while may_pack and (budget := min(left, _MOVED_MAX, await _write_budget(connection, survey))) > 0:
             rewrite = survey.usage.choose(budget, DEFAULT_SHAPE, _PIECES_MAX)
@@ -217,11 +216,11 @@ async def _write_budget(connection: CommandContext, survey: Survey) -> int:
     """Return how many bytes compaction may write: at most half the free space, since old packs stay in the bins."""
     others = [one for one in await ask_peers(connection.link) if one.capacity and one.node != connection.home.node]
     room = await ask_room(connection.link)
-    free = [room.room if room else 0]
+    free = [room.room]
     if others and (copies := min(connection.facts.copies, len(others))):
         free.append(sum(one.free for one in others) // copies)
     budget = min(free) // 2
-    return min(budget, window_size(room.room)) if room and survey.has_remote else budget
+    return min(budget, window_size(room.room)) if survey.has_remote else budget
 
 
 def _live_size(survey: Survey) -> int:

@@ -101,7 +101,7 @@ def keeps_local_copy(root: Path, path: str, choice: str) -> bool:
 
 async def find_other_places(connection: CommandContext) -> tuple[str, ...]:
     """Return the names of the members, or else of the independent targets, that can replace the local copy."""
-    if (room := await ask_room(connection.link)) and room.to_targets:
+    if (await ask_room(connection.link)).to_targets:
         return tuple(line.name for line in protecting(await ask_targets(connection)))
     return tuple(dict.fromkeys(one.name for one in (await ask_status(connection.link)).holders))
 
@@ -125,7 +125,8 @@ async def fetch_local_copy(connection: CommandContext, path: str, progress: Prog
     contents = await connection.contents()
     preview = FileOffloader(link, contents, home=home.node, undo=True, dry_run=True)
     size = sum([one.size async for one in preview.offload_under(Selection(path))])
-    if (room := await ask_room(link)) and size > room.room:
+    room = await ask_room(link)
+    if size > room.room:
         raise NoSpaceError(
             f"It needs up to {show_size(size)}, but only {show_size(room.room)} fit on this computer.",
             at_terminal("To do without it, back up with --local-copy no."),
@@ -169,8 +170,7 @@ async def _choose(connection: CommandContext, sources: PutSources, size: int | N
     """Decide automatically whether to keep a local copy. `earlier` has the recorded decisions for the folders."""
     contents = await connection.contents()
     sample = [version for path in sources.stored_paths for version in await _first_versions(contents, path)][:BATCH_MAX]
-    if (room := await ask_room(connection.link, [version.claim for version in sample])) is None:
-        return True
+    room = await ask_room(connection.link, [version.claim for version in sample])
     # Even a backup without new content stores metadata, which may use the kept space only without a local copy.
     if room.to_targets and room.room < PAYLOAD_SIZE_MAX:
         return False

@@ -74,8 +74,6 @@ class CopyReport(Struct):
     """The highest number of copies that any of the blocks should have."""
     away: tuple[AwayLine, ...] = ()
     """The nodes that did not answer."""
-    sampled: tuple[AwayLine, ...] = ()
-    """The nodes that checked only samples instead of reading whole blocks."""
     lacking: dict[str, None] = field(default_factory=dict)
     damaged_snapshots: tuple[Snapshot, ...] = ()
     unchecked_snapshots: int = 0
@@ -215,7 +213,6 @@ class _VerificationPass:
         report.damaged_snapshots = tuple(replace(Snapshot.of(one), damaged=True) for one in damaged)
         report.left = report.missing
         report.away = tuple(self._verifier.away.values())
-        report.sampled = tuple(self._verifier.sampled.values())
         return report
 
     async def _verify_catalog_versions(self, needs: Sequence[Need]) -> None:

@@ -27,7 +27,7 @@ from capsa.core.control.catalog import MembersSynced, SyncWithMembers
 from capsa.core.control.commands import CopiesReply, CountWatched
 from capsa.core.copies.grades import Grade, effective_grade
 from capsa.core.files.names import Spellings
-from capsa.errors import RefusedError, UnknownKindError
+from capsa.errors import RefusedError
 from capsa.runtime import loop_time
 
 _RETRY_SECONDS: Final = 60.0
@@ -67,8 +67,7 @@ async def wait_for_copies(
     elif not unless_full:
         # A node that was restored from a disk image learns only from the members which files it stored later. Backups,
         # which set `unless_full`, have asked them already.
-        with suppress(UnknownKindError):
-            await link.ask(SyncWithMembers(), MembersSynced)
+        await link.ask(SyncWithMembers(), MembersSynced)
     if (left := await _wait_for_targets(connection, waiting, timeout, on_targets, on_failure)) is not None:
         return left
     short, may_disregard = 0, not paths and connection.opened is not None
@@ -123,10 +122,7 @@ async def _count_short_elsewhere(connection: CommandContext, began: float) -> in
     rest and needs none of these claims, as when an interrupted upload has left them behind.
     """
     waited = loop_time() - began
-    try:
-        summary = await ask_summary(connection.link)
-    except UnknownKindError:  # a node of an older capsa still runs
-        return 0
+    summary = await ask_summary(connection.link)
     if not summary.covers_data_of(seconds_ago=waited):
         # The node is still searching for these claims, so assume that some lack copies.
         return 1

@@ -49,7 +49,7 @@ async def measure_local_copy(connection: CommandContext) -> LocalCopy:
     """Return where the local copy is, and how large. This may wait for members that are slow to answer."""
     root, balance = connection.home.root.absolute(), await ask_balance(connection)
     space = await asyncio.to_thread(available_space, root)
-    return LocalCopy(os.fsencode(root).decode(errors="replace"), balance.here or 0, space.free)
+    return LocalCopy(os.fsencode(root).decode(errors="replace"), balance.here, space.free)
 
 
 async def switch_local_copy(connection: CommandContext, path: str, *, keep: bool) -> None:

@@ -19,7 +19,7 @@ from capsa.core.members.features import latest_features
 from capsa.core.members.roster import Roster
 from capsa.core.messages import OldHeads
 from capsa.core.text.times import rfc3339, show_moment
-from capsa.errors import DiskError, IntegrityError, NotFoundError, UnknownKindError
+from capsa.errors import DiskError, IntegrityError, NotFoundError
 
 _DAY_SECONDS: Final = 86400
 
@@ -91,12 +91,9 @@ async def _find_heads_here(connection: CommandContext, before: float) -> list[He
 
 
 async def _is_kept(connection: CommandContext, before: float, ripe: float, nodes: Sequence[NodeId]) -> bool:
-    try:
-        return (
-            await connection.link.ask(CheckExpiredHeads(int(before), int(ripe), tuple(nodes)), ExpiredHeadsChecked)
-        ).is_kept
-    except UnknownKindError:  # a node of an older capsa still runs
-        return False
+    return (
+        await connection.link.ask(CheckExpiredHeads(int(before), int(ripe), tuple(nodes)), ExpiredHeadsChecked)
+    ).is_kept
 
 
 async def _shortest_period(connection: CommandContext) -> int:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -12,7 +11,6 @@ from typing import Final
 
 from msgspec import Struct, structs
 
-from capsa.advice import advise
 from capsa.api.backup.jobs.listing import refresh_backups
 from capsa.api.backup.mass_changes import check_unsaved_changes, was_compared
 from capsa.api.backup.overlaps import check_overlaps
@@ -21,7 +19,7 @@ from capsa.api.health.backups import check_backups, check_other_backups, targets
 from capsa.api.health.warnings import check_warnings
 from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import CommandContext
-from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status, have_one_owner
+from capsa.api.home.node_status import ask_peers, ask_status, have_one_owner
 from capsa.api.keystore.kit import were_words_shown
 from capsa.api.keystore.unlock import only_unlocked, read_keys_state, unlock_with
 from capsa.api.results import KeysState, moment_if
@@ -47,7 +45,7 @@ from capsa.core.health.totals import total_status
 from capsa.core.ids import OwnerId
 from capsa.core.members.revocation import may_revoke
 from capsa.core.text.times import moment
-from capsa.errors import BusyError, CapsaError, DiskError, HomeError, LockedError, UnknownKindError, UnreachableError
+from capsa.errors import BusyError, CapsaError, DiskError, HomeError, LockedError, UnreachableError
 from capsa.runtime import Lane, loop_time
 from capsa.suppression import log_suppressed
 
@@ -168,10 +166,8 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     targets = await ask_targets(connection, look=True)
     summary, findings = await _count(connection, patience)
     status, now = await ask_status(link), connection.clock.now()
-    signed_heads = await ask_heads(link, may_be_stale=True) if locked or summary is None else []
+    signed_heads = await ask_heads(link, may_be_stale=True) if locked else []
     heads = [Head.parse(head, home.network) for head in signed_heads]
-    if summary is None:
-        summary = _guess_summary(connection, status, heads, findings)
     findings += check_lost_catalogs([one.computer for one in summary.lost_catalogs])
     with suppress(HomeError, LockedError):
         keys = await read_keys_state(connection)
@@ -231,7 +227,7 @@ async def _add_membership(connection: CommandContext, facts: FileFacts, now: flo
         facts,
         irrevocable=frozenset(line.owner for line in silent if not may_revoke(roster, home.owner, line.owner)),
         owner_names={line.owner: roster.name_of(OwnerId(line.owner)) for line in silent},
-        is_deserted=status.bucket is None and is_deserted(roster, home.node, silent, now),
+        is_deserted=status.bucket is None and not status.outdated and is_deserted(roster, home.node, silent, now),
         has_left_last=status.left and status.bucket is None and home.owner not in roster.nodes.values(),
         departed=find_departed(roster, home.owner) if may_miss_members and not status.left else (),
     )
@@ -247,37 +243,32 @@ async def _can_recover(connection: CommandContext) -> bool | None:
     )
 
 
-async def _count(connection: CommandContext, patience: float | None) -> tuple[GradeSummary | None, list[Finding]]:
-    """Return the node's replication summary and the catalog's problems, after recounting the files if that is due.
-
-    The summary is None if the node is too old.
-    """
+async def _count(connection: CommandContext, patience: float | None) -> tuple[GradeSummary, list[Finding]]:
+    """Return the node's replication summary and the catalog's problems, after recounting the files if that is due."""
     link, home, mark = connection.link, connection.home, connection.link.gaps.mark
-    summary = None
     findings: list[Finding] = []
-    with suppress(UnknownKindError):
-        summary = await ask_summary(link)
+    summary = await ask_summary(link)
     try:
         async with asyncio.timeout(patience) as limit:
             if connection.opened is None:
                 await find_missing_roots(link, home.network, home.node)
-                if summary and _is_comparison_due(summary, connection, patience):
+                if _is_comparison_due(summary, connection, patience):
                     findings += await _compare_unattended(connection, summary)
             else:
                 contents = await connection.contents()
                 # Reading the catalog can fetch lost pages from a target, which makes the stored count outdated.
-                if summary and summary.count and summary.count.lost_pages:
+                if summary.count and summary.count.lost_pages:
                     summary, contents = await ask_summary(link), await connection.contents()
                 try:
                     await refresh_backups(connection, contents)
                 except CapsaError as error:
                     findings += _report_failed_check("The list of your computers' backups", error)
-                if summary and summary.is_count_due and (patience is None or _is_worth_counting(summary, connection)):
+                if summary.is_count_due and (patience is None or _is_worth_counting(summary, connection)):
                     _extend_timeout(summary.entries, limit, patience)
                     findings += await check_unsaved_changes(connection, contents, summary.marks.heads)
                     await count_files(link, contents, summary, connection.clock.now())
                     summary = await ask_summary(link)
-                elif summary and _is_comparison_due(summary, connection, patience):
+                elif _is_comparison_due(summary, connection, patience):
                     # Another command may have counted the files without checking for a mass change.
                     findings += await check_unsaved_changes(connection, contents, summary.marks.heads)
     except CatalogLostError as error:
@@ -290,9 +281,9 @@ async def _count(connection: CommandContext, patience: float | None) -> tuple[Gr
 def _report_failed_check(subject: str, error: CapsaError | TimeoutError) -> list[Finding]:
     """Return a note that keeps the health status from being green after a check has failed.
 
-    There is no note for ordinary obstacles: a time limit, locked keys, and nodes that are offline, busy or too old.
+    There is no note for ordinary obstacles: a time limit, locked keys, and nodes that are offline or busy.
     """
-    if isinstance(error, TimeoutError | LockedError | UnreachableError | BusyError | UnknownKindError):
+    if isinstance(error, TimeoutError | LockedError | UnreachableError | BusyError):
         log_suppressed(error, reason="The health status is computed from the node's claims and the saved records.")
         return []
     return [Finding("file list", Level.NOTE, f"{subject} could not be checked: {error.message}", error.advice)]
@@ -335,7 +326,7 @@ async def _find_binned(connection: CommandContext) -> BinShare | None:
 
     This is an estimate for the other nodes' bins too, since they learned of the removals at about the same time.
     """
-    with suppress(DiskError, UnknownKindError):
+    with suppress(DiskError):
         shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
         return next((share for share in shares if share.owner == connection.home.owner), None)
     return None
@@ -343,23 +334,6 @@ async def _find_binned(connection: CommandContext) -> BinShare | None:
 
 async def _find_hosted_owners(connection: CommandContext) -> tuple[BalanceLine, ...]:
     """Return the other owners whose data this node holds."""
-    with suppress(DiskError, UnknownKindError):
+    with suppress(DiskError):
         return tuple(line for line in (await connection.link.ask(Balance(), BalanceReply)).owners if line.kept_for)
     return ()
-
-
-def _guess_summary(
-    connection: CommandContext, status: NodeStatus, heads: Sequence[Head], findings: list[Finding]
-) -> GradeSummary:
-    """Estimate the replication summary from the status of a node that is too old to report one.
-
-    This covers only the local computer's files. If the owner has other files, a note is added to `findings`.
-    """
-    entries = sum(head.entries for head in heads)
-    own = sum(head.entries for head in heads if head.device == connection.home.node)
-    if own < entries:
-        message = "The node runs an older capsa, which cannot account for the files of your other computers."
-        findings.append(Finding("version", Level.NOTE, message, advise("Run `capsa restart`.")))
-    lacking = status.underreplicated or (own and not status.holders)
-    worst = Grade.SHORT if lacking else Grade.ASLEEP if status.away else Grade.SAFE
-    return GradeSummary(worst, wanted=connection.facts.copies, entries=entries)

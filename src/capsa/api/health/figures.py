@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable
-from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
@@ -29,7 +28,7 @@ from capsa.core.health.status import HealthStatus
 from capsa.core.health.totals import total_short
 from capsa.core.ids import format_id
 from capsa.core.meters import Meter
-from capsa.errors import NoSpaceError, UnknownKindError
+from capsa.errors import NoSpaceError
 from capsa.platform.space import available_space
 from capsa.runtime import Lane
 
@@ -253,10 +252,8 @@ async def watch_traffic(connection: CommandContext, interval: float) -> AsyncIte
 
 async def find_failure(connection: CommandContext) -> str:
     """Return a sentence that says why the local node cannot serve requests, or an empty string if it can."""
-    # A running node of an older release does not know this request.
-    with suppress(UnknownKindError):
-        if (await connection.link.ask(DescribeStanding(), Standing)).is_expelled:
-            return EXPELLED
+    if (await connection.link.ask(DescribeStanding(), Standing)).is_expelled:
+        return EXPELLED
     return (await ask_status(connection.link)).failure
 
 

@@ -155,7 +155,7 @@ class Status(Struct, frozen=True):
     refusing: tuple[NamedNode, ...]
     """The nodes that refuse new copies for lack of space."""
     waits_for: tuple[NamedNode, ...]
-    """The outdated nodes that must be updated before newer formats can be used."""
+    """The computers that count as offline until their capsa is upgraded."""
     missed: int
     """The number of blocks that another node had stored on this node, and has reported as missing."""
     damaged: int

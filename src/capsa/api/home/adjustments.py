@@ -8,7 +8,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.core.control.adjustments import PAUSE_SECONDS_MAX, Adjust, Adjusted
 from capsa.core.text.quantities import SIZE_MAX, check_rate_limit
 from capsa.core.text.times import moment
-from capsa.errors import UnknownKindError, UsageError
+from capsa.errors import UsageError
 
 
 async def adjust_node(
@@ -26,8 +26,7 @@ async def adjust_node(
     `pause_seconds` pauses copying, and 0 resumes it. The pause survives a restart; the other values do so only if the
     caller also writes them to the settings.
 
-    Raises `UsageError` for a value out of range, and `UnknownKindError` if the node is too old. Nothing is changed
-    then.
+    Raises `UsageError` for a value out of range. Nothing is changed then.
     """
     if capacity is not None and not 0 <= capacity <= SIZE_MAX:
         raise UsageError("This amount of space for others is out of range.", "Give 0, or a size that a disk can have.")
@@ -42,11 +41,7 @@ async def adjust_node(
 
 async def ask_pause(connection: CommandContext) -> Adjusted:
     """Return whether and why the node is paused."""
-    try:
-        return await connection.link.ask(Adjust(), Adjusted)
-    except UnknownKindError:
-        # A node of an older capsa version cannot be paused.
-        return Adjusted(0)
+    return await connection.link.ask(Adjust(), Adjusted)
 
 
 async def paused_until(connection: CommandContext) -> datetime | None:

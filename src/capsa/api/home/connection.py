@@ -37,7 +37,7 @@ from capsa.client.encode.shared_writes import SharedWrites
 from capsa.client.link import PATIENCE_SECONDS, ControlClient
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.keys import OwnerKeys
-from capsa.errors import HomeInUseError, UnknownKindError, UsageError
+from capsa.errors import HomeInUseError, UsageError
 from capsa.net.session import Session
 from capsa.platform.space import disk_space
 from capsa.runtime import TaskGroup, flat_task_group
@@ -115,17 +115,11 @@ class CommandContext:
         return contents
 
     async def roster(self) -> Roster:
-        """Read the network's membership from the node.
-
-        A node of capsa 0.1.0 cannot report it, so the statements saved in the data directory are used instead.
-        """
+        """Read the network's membership from the node."""
         # This import is deferred because most commands do not need the membership.
-        from capsa.client.members import read_roster, roster_of
+        from capsa.client.members import read_roster
 
-        try:
-            return await read_roster(self.link, self.home.network)
-        except UnknownKindError:
-            return roster_of(self.home.network, self.home.credentials().statements)
+        return await read_roster(self.link, self.home.network)
 
     async def shown(self) -> CatalogView:
         """Return the catalog view that reads use: the selected snapshot or shared folder, else the current catalog."""
@@ -207,6 +201,7 @@ async def connect_home(
             catalog, commits = CatalogCache(SpentIndex(home.root)), CommitQueue()
             watching = group.create_task(link.waits.run(report_outage.get()))
             try:
+                await link.check_release()
                 keys = None if unlock is None else await unlock(home, link)
                 facts = facts if lasting else await _wait_until_settled(link, facts, settle)
                 with closing(ThreadWorkers()) as file_workers:
@@ -279,6 +274,7 @@ async def connect_running_node(root: Path, on_silent: OnSilent = lambda _: None)
         raise no_node()
     with closing(link_to_node(home, joined[0])) as link, closing(ThreadWorkers()) as workers:
         link.on_notice = partial(_notify, report_outage.get(), has_names=False)
+        await link.check_release()
         yield CommandContext(home, link, joined[1], workers)
 
 

@@ -22,6 +22,7 @@ from msgspec import Struct
 from capsa.advice import Advice, Hint, advise, at_terminal, join_advice
 from capsa.api.home.connection import CommandContext, connect_home
 from capsa.api.home.folder import Credentials, DataDirectory, HomeContents, home_folder, note_words_shown
+from capsa.api.home.node_status import ask_status
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.home.running_node import attempts
 from capsa.api.results import NewHome, RecoveredHome
@@ -47,6 +48,7 @@ from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
 from capsa.core.text.quantities import join as join_words
 from capsa.core.text.times import show_moment
+from capsa.core.text.upgrades import UPGRADE_HINT, advise_on_outdated, describe_outdated
 from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 from capsa.platform.status import is_directory, is_symbolic_link
 from capsa.runtime import Lane
@@ -368,7 +370,10 @@ async def recovering(
                 )
             pages = connection.catalog.pages
             recovered = await recover_catalogs(connection.link, connection.owner(), pages) if facts.admitted else None
+            outdated = (await ask_status(connection.link)).outdated
             if recovered is None or not (recovered.answered or source):
+                if outdated:
+                    raise UnreachableError(describe_outdated(outdated), f"{UPGRADE_HINT} Then recover again.")
                 raise UnreachableError(
                     "No member of the network answers at the addresses on this card.",
                     join_advice(_ASK_FOR_CARD, "" if fresh else _IF_REVOKED, FROM_DISK_HINT),
@@ -378,6 +383,7 @@ async def recovering(
             roster = await connection.roster()
             warnings = (
                 *report.notes,
+                *([advise_on_outdated(outdated)] if outdated else []),
                 *_warnings(recovered, roster, connection.home.owner, has_source=source is not None),
             )
             counts = recovered.paths, recovered.answered, recovered.others

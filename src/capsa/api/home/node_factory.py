@@ -116,7 +116,7 @@ def make_node(
         # A node on a read-only disk has no connections, and its setting cannot be changed to get at the files.
         needs_quorum=settings.consistency == "quorum" and not read_only,
         offload_when_full=bool(settings.offload_when_full),
-        packs={"yes": True, "no": False}.get(settings.packs or ""),
+        packs=settings.packs != "no",
         pause_rules=PauseRules().changed(settings.pause_on_metered, settings.pause_on_battery),
         timing=Timing(
             bin=(settings.bin_days or BIN_DAYS) * 86400.0,

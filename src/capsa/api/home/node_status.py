@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
 from typing import Final, TypeAlias
 
 from msgspec.structs import replace
@@ -13,7 +12,6 @@ from capsa.client.link import ControlClient
 from capsa.core.control import status as q
 from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.members import named_nodes
-from capsa.errors import UnknownKindError
 
 NodeStatus: TypeAlias = q.StatusReply
 NodeMaintenance: TypeAlias = q.MaintenanceStatusReply
@@ -38,10 +36,8 @@ async def ask_maintenance(link: ControlClient) -> NodeMaintenance:
     The size of the bin includes released blocks that garbage collection has yet to move there: emptying frees those.
     """
     care = await link.ask(q.MaintenanceStatus(), q.MaintenanceStatusReply)
-    with suppress(UnknownKindError):
-        shares = (await link.ask(DescribeBin(), BinShares)).owners
-        return replace(care, binned_size=max(care.binned_size, sum(share.size for share in shares)))
-    return care
+    shares = (await link.ask(DescribeBin(), BinShares)).owners
+    return replace(care, binned_size=max(care.binned_size, sum(share.size for share in shares)))
 
 
 async def ask_peers(link: ControlClient) -> Sequence[PeerLine]:

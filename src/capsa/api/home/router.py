@@ -18,7 +18,7 @@ from capsa.api.home.running_node import no_node
 from capsa.api.home.settings import HomeSettings, settings_or_defaults, write_settings
 from capsa.core.control.adjustments import DescribeRouter, RouterReport, RouterSet, SetRouter
 from capsa.core.peers.port_mapping import WORDS, Outcome, State
-from capsa.errors import CapsaError, NoSpaceError, UnknownKindError, from_os_error
+from capsa.errors import CapsaError, NoSpaceError, from_os_error
 from capsa.platform.machine.network import local_network_hint
 from capsa.platform.status import path_exists
 from capsa.runtime import Lane
@@ -101,13 +101,9 @@ def _record(root: Path, identity: str) -> None:
 
 async def ask_router(connection: CommandContext, *, wait: bool = False) -> Router:
     """Return the status of port forwarding. If `wait` is true, wait up to 8 seconds for a running attempt."""
-    try:
-        reply = await connection.link.ask(DescribeRouter(wait), RouterReport)
-    except UnknownKindError:
-        # Neither a command's temporary node nor a node of an older capsa version knows this request.
-        settings = settings_or_defaults(connection.home.root)
-        outcome = Outcome.NO_NODE if settings.map_port and not connection.facts.serving else Outcome.OFF
-        reply = RouterReport((), settings.public_host or "", *WORDS[outcome])
+    reply = await connection.link.ask(DescribeRouter(wait), RouterReport)
+    if not connection.facts.serving and settings_or_defaults(connection.home.root).map_port:
+        reply = RouterReport((), reply.host, *WORDS[Outcome.NO_NODE])
     state, advice = cast(State, reply.state), reply.advice
     # macOS reports a missing permission as an unreachable router, or hides the router's hardware address.
     if reply.sentence in (WORDS[Outcome.SILENT][1], WORDS[Outcome.NO_ROUTER][1]):

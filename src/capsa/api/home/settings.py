@@ -129,8 +129,7 @@ ABOUT: Final = {
     ),
     "target_days": ("days after which a target that was not updated, such as a disk in a drawer, is overdue", "14"),
     "packs": (
-        'whether new files are compressed and packed: "yes", "no", or "auto": once the capsa of all who are to read\n'
-        "# them is new enough",
+        'whether new files are compressed and packed: "yes" or "no"; "auto" means "yes"',
         '"auto"',
     ),
     "consistency": (
@@ -390,9 +389,7 @@ class HomeSettings(Struct, frozen=True):
     packs: str | None = None
     """Whether new files are compressed and [packed](../design/how-it-works.md#packs).
 
-    `"auto"` waits [until all computers that have to read the files can do
-    so](../guides/upgrade.md#packs-and-older-versions). `"yes"` does not wait. `"no"` turns off packing, and also
-    `compact`. Default: `"auto"`.
+    `"auto"` and `"yes"` mean the same. `"no"` turns off packing, and also `compact`. Default: `"auto"`.
     """
     consistency: str | None = None
     """What a read or a write does while some of your computers do not answer.

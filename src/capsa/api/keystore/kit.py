@@ -26,7 +26,7 @@ from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import format_card, parse_card
 from capsa.core.text.times import rfc3339
-from capsa.errors import UnknownKindError, UsageError
+from capsa.errors import UsageError
 from capsa.runtime import Clock, Lane, in_parallel
 from capsa.stores.ownership import write_file
 
@@ -42,10 +42,8 @@ async def make_kit(connection: CommandContext, unlocker: Unlocker, *, to_print: 
     """
     home = connection.home
     entropy, card = await unlocker.reveal(home, connection.link), await make_contact_card(connection)
-    name = home.name
-    with suppress(UnknownKindError):  # the running node may be older than this program
-        # After a recovery, the data directory has the computer's name, so the owner's name comes from the roster.
-        name = (await read_roster(connection.link, home.network)).given_name(home.owner) or name
+    # After a recovery, the data directory has the computer's name, so the owner's name comes from the roster.
+    name = (await read_roster(connection.link, home.network)).given_name(home.owner) or home.name
     kit = Kit(
         owner=home.owner,
         name=name,

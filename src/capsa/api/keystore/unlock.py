@@ -29,7 +29,7 @@ from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.key_file import SALT_SIZE, Keystore, OpenKeystore, SealedKeystore, passphrases_in
 from capsa.core.text.quantities import parse_duration
 from capsa.core.text.times import moment
-from capsa.errors import LockedError, RefusedError, UnknownKindError, UsageError
+from capsa.errors import LockedError, RefusedError, UsageError
 from capsa.runtime import Lane, Workers
 
 VARIABLE: Final = "CAPSA_PASSPHRASE"
@@ -156,17 +156,12 @@ def _kept_for(connection: CommandContext, seconds: int) -> KeysState:
 
 async def lock_node_keys(link: ControlClient) -> None:
     """Have the local node discard the unlocked keys."""
-    # A node of an earlier version never holds unlocked keys.
-    with suppress(UnknownKindError):
-        await link.ask(DropKeys(), Done)
+    await link.ask(DropKeys(), Done)
 
 
 async def ask_unlocked_seconds(link: ControlClient) -> int:
     """Return for how many more seconds the local node keeps the keys unlocked; 0 if they are locked."""
-    try:
-        return (await link.ask(AreKeysKept(), KeysKept)).seconds
-    except UnknownKindError:
-        return 0
+    return (await link.ask(AreKeysKept(), KeysKept)).seconds
 
 
 async def change_passphrase(
@@ -189,8 +184,4 @@ async def change_passphrase(
 
 async def _take_keys(link: ControlClient) -> bytes | None:
     """Return the owner's master secret from the local node; None if the node has no unlocked keys."""
-    try:
-        return (await link.ask(TakeKeys(), KeysTaken)).entropy or None
-    except UnknownKindError:
-        # A node of an earlier version never holds unlocked keys.
-        return None
+    return (await link.ask(TakeKeys(), KeysTaken)).entropy or None

@@ -27,8 +27,7 @@ async def drop_large_local_copies(connection: CommandContext, predecessors: Cont
     A file is left unchanged if a further member is available to store a copy in place of this computer.
     """
     link, contents = connection.link, await connection.contents()
-    if (room := await ask_room(link)) is None:
-        return
+    room = await ask_room(link)
     snapshots = newest_first(one for one in await read_snapshots(link, contents) if one.run)
     last = {one.prefix: one for one in reversed(snapshots) if one.run and one.run.owns}
     sizes, total = sorted((one.record.size, path) for path, one in last.items() if one.maker in predecessors), 0

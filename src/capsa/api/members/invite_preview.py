@@ -65,7 +65,7 @@ async def try_card(text: str) -> InviteFacts:
 async def is_name_taken(invite: Invite, name: str) -> bool:
     """Whether a member has this name, so that the joiner may be that member. The invite is not used up.
 
-    Where no member answers, or only nodes up to 0.2.0, the founder's name alone is known.
+    Where no member answers, the founder's name alone is known.
     """
     if is_among(name, [invite.card.founding.name]):
         return True

@@ -37,7 +37,7 @@ from capsa.core.hash_set import HashSet
 from capsa.core.health.targets import protecting
 from capsa.core.ids import NodeId, format_id
 from capsa.core.messages import LIST_MAX
-from capsa.errors import CapsaError, UnknownKindError
+from capsa.errors import CapsaError
 from capsa.suppression import suppress_and_log
 
 _NAMED_MAX: Final = 8
@@ -216,10 +216,7 @@ async def find_last_copies(
 
     `owners` restricts the result to certain members.
     """
-    try:
-        reply = await link.ask(FindLastCopies(tuple(sorted(nodes)), tuple(owners)), LastCopiesFound)
-    except UnknownKindError:
-        return (), False
+    reply = await link.ask(FindLastCopies(tuple(sorted(nodes)), tuple(owners)), LastCopiesFound)
     lines = (LastCopies(format_id(one.owner), one.name, one.size_bytes) for one in reply.owners)
     return tuple(sorted(lines, key=lambda line: (-line.size, line.name))), reply.whole
 

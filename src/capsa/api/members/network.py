@@ -61,8 +61,8 @@ async def ask_balance(connection: CommandContext) -> Balance:
             OwnerBalance(format_id(line.owner), *astuple(line)[1:])
             for line in sorted(lines, key=lambda line: (-line.kept_for - line.kept_by, line.name))
         ),
-        here=own.kept_for if own else None,
-        own_computers=own.kept_by if own else 0,
+        here=own.kept_for,
+        own_computers=own.kept_by,
     )
 
 

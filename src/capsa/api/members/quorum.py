@@ -9,7 +9,7 @@ from capsa.client.link import ControlClient
 from capsa.core.control.commands import Done
 from capsa.core.gossip.quorum import CheckQuorum, OverrideQuorum
 from capsa.core.ids import NodeId
-from capsa.errors import IncompleteError, NoQuorumError, UnknownKindError
+from capsa.errors import IncompleteError, NoQuorumError
 
 
 async def find_quorum_fault(link: ControlClient, *, without: Collection[NodeId] = ()) -> str:
@@ -21,9 +21,6 @@ async def find_quorum_fault(link: ControlClient, *, without: Collection[NodeId] 
         await link.ask(CheckQuorum(tuple(sorted(without))), Done)
     except NoQuorumError as error:
         return error.message
-    except UnknownKindError:
-        # A running node of an older release requires no quorum.
-        return ""
     return ""
 
 

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from capsa.advice import advise
 from capsa.api.home.connection import CommandContext
-from capsa.api.results import NamedNode, named_nodes_of
+from capsa.api.results import NamedNode
 from capsa.client.members import read_statements
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.members.roster import Roster
@@ -27,7 +27,7 @@ from capsa.core.members.secrets import (
 )
 from capsa.core.members.statements import digest
 from capsa.core.signatures import Signed, encode_signed
-from capsa.errors import RefusedError, UnknownKindError
+from capsa.errors import RefusedError
 
 _NUMBER_MAX = 2**53 - 1
 
@@ -40,29 +40,23 @@ class Rotation(Struct, frozen=True):
     taken: int
     """The number of other nodes that have adopted the new secret."""
     outdated: tuple[NamedNode, ...]
-    """The nodes whose version of capsa cannot adopt the new secret."""
+    """Always empty, because every node that can connect also adopts the new secret."""
     finished: bool
-    """Whether the previous secret is rejected now. Until then, outdated nodes can still connect with it."""
+    """Whether an earlier change was finished, instead of a new secret being made."""
 
 
 async def newest_secret(connection: CommandContext) -> bytes:
     """Return the newest network secret that the local node knows, for use in contact cards."""
-    try:
-        return (await connection.link.ask(ChangeSecret(), SecretChanged)).secret
-    except UnknownKindError:  # the node runs an older version, and knows one secret
-        return connection.home.secret()
-
-
-async def find_outdated(connection: CommandContext) -> tuple[NamedNode, ...]:
-    """Return the nodes whose version of capsa is known to be too old to adopt a new network secret."""
-    return named_nodes_of((await connection.link.ask(ChangeSecret(), SecretChanged)).outdated)
+    return (await connection.link.ask(ChangeSecret(), SecretChanged)).secret
 
 
 async def rotate(connection: CommandContext, *, finish: bool = False) -> Rotation:
     """Replace the network's shared secret. This needs the owner's keys.
 
-    If `finish` is set, an earlier change is finalized instead, so that outdated nodes can no longer connect with an old
-    secret. Raises `RefusedError` if the owner is not a member, or has changed the secret too often.
+    If `finish` is set, an earlier change is finished instead, so that the nodes of the previous release also refuse
+    the nodes that cannot adopt a new secret.
+
+    Raises `RefusedError` if the owner is not a member, or has changed the secret too often.
     """
     network, link = connection.home.network, connection.link
     if not connection.facts.admitted:
@@ -87,7 +81,7 @@ async def rotate(connection: CommandContext, *, finish: bool = False) -> Rotatio
         change = SecretChange(number + 1, commit(network, secret), commit(network, before), now, after)
     signed = change_secret(connection.keys.signing, network, change)
     reply = await link.ask(ChangeSecret(encode_signed(signed), secret), SecretChanged)
-    return Rotation(change.number, reply.taken, named_nodes_of(reply.outdated), finish)
+    return Rotation(change.number, reply.taken, (), finish)
 
 
 def newest_revocations(roster: Roster, owner: OwnerId) -> tuple[bytes, ...]:

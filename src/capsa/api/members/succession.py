@@ -12,7 +12,6 @@ from capsa.api.home.running_node import attempts
 from capsa.api.members.roster import find_subjects
 from capsa.client.members import publish, read_roster
 from capsa.core.ids import OwnerId, format_id
-from capsa.core.members.features import SUCCESSION, latest_features, nodes_without
 from capsa.core.members.member_list import list_members
 from capsa.core.members.names import ID_SHOWN
 from capsa.core.members.revocation import owner_of
@@ -50,8 +49,6 @@ class Successors(Struct, frozen=True):
     """The number of witnesses who must confirm a takeover."""
     pending: bool
     """Whether a takeover has been requested, and is waiting for confirmations."""
-    waits_for: tuple[str, ...]
-    """The names of the members whose nodes must be updated before a takeover is possible."""
 
 
 async def ask_successors(connection: CommandContext) -> Successors:
@@ -137,10 +134,7 @@ def _successors(roster: Roster) -> Successors:
     succession = roster.succession
     naming, follower = succession.naming, succession.follower
     witnesses = sorted(witnesses_of(naming.body, roster.leader)) if naming is not None and follower is not None else []
-    others = [node for node, owner in roster.nodes.items() if owner != roster.leader]
     able = roster.members & set(roster.nodes.values())
-    said = {node: one.names for node, one in latest_features(roster.statements).items()}
-    outdated = nodes_without(SUCCESSION, others, said) if follower is not None else []
     return Successors(
         format_id(roster.leader),
         roster.name_of(roster.leader),
@@ -152,7 +146,6 @@ def _successors(roster: Roster) -> Successors:
         ),
         witnesses_needed(naming.body, roster.leader) if naming is not None and witnesses else 0,
         bool(succession.pending),
-        tuple(sorted({_display_name(roster, roster.nodes[node]) for node in outdated})),
     )
 
 

@@ -114,7 +114,7 @@ async def secure_own_data(connection: CommandContext, progress: Progress = ignor
 async def _ask_local_data(connection: CommandContext) -> LocalData:
     signed_heads = await ask_heads(connection.link, may_be_stale=True)
     heads = (Head.parse(signed, connection.home.network) for signed in signed_heads)
-    return LocalData.of(heads, (await ask_balance(connection)).here or 0)
+    return LocalData.of(heads, (await ask_balance(connection)).here)
 
 
 async def _predict(connection: CommandContext, others: set[NodeId], targets: set[str]) -> Loss | None:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from capsa.advice import Hint, advise, at_terminal
-from capsa.api.home.connection import CommandContext
+from capsa.api.home.connection import CommandContext, report_outage
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
@@ -33,12 +33,12 @@ from capsa.core.members.named_nodes import NamedNode
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
+from capsa.core.text.upgrades import advise_on_outdated
 from capsa.errors import (
     IncompleteError,
     LostConnectionError,
     NotFoundError,
     RefusedError,
-    UnknownKindError,
     UnreachableError,
 )
 from capsa.platform.status import is_directory, is_symbolic_link
@@ -79,10 +79,8 @@ def ignore_prefetch(folder: Path, everything: bool) -> None:
 
 
 async def ask_presence(connection: CommandContext) -> Presence:
-    """Return which nodes are online; none at all while a node of an older capsa runs."""
-    with suppress(UnknownKindError):
-        return await connection.link.ask(ListOnlineNodes(), Presence)
-    return Presence()
+    """Return which nodes are online."""
+    return await connection.link.ask(ListOnlineNodes(), Presence)
 
 
 class HolderVisits:
@@ -179,7 +177,7 @@ class HolderVisits:
             problem = f"{count_of(len(postponed), 'file')} cannot be restored yet, such as {postponed[0].key}"
             nodes = {*before.online, *(one.node for one in before.offline)}
             if visited >= nodes:
-                raise UnreachableError(f"{problem}: every node was asked, and blocks are missing.", self._hint())
+                raise UnreachableError(f"{problem}: every node was asked, and blocks are missing.", self._hint(before))
             visited |= await self._prefetch(
                 before, (one async for one in selected(contents, Selection(stored_path)) if wanted(one))
             )
@@ -191,7 +189,7 @@ class HolderVisits:
             await self._prefetch(before)
             if not is_snapshot:
                 names = join(self._awaited(before))
-                raise IncompleteError(f"The catalog is incomplete: waiting for {names}.", self._hint())
+                raise IncompleteError(f"The catalog is incomplete: waiting for {names}.", self._hint(before))
         else:
             await self._connection.workers.run(Lane.SEAL, self._spool.remove)
 
@@ -237,7 +235,9 @@ class HolderVisits:
         if set(before.online).issuperset(presence.online):
             names = self._awaited(presence)
             if not self._wait:
-                raise UnreachableError(f"{problem}: waiting for {join(names)}.", self._hint())
+                raise UnreachableError(f"{problem}: waiting for {join(names)}.", self._hint(presence))
+            if presence.outdated:
+                report_outage.get()(advise_on_outdated(presence.outdated))
             self._on_wait(names)
             for _ in range(_POLLS_MAX):
                 await asyncio.sleep(_POLL_SECONDS)
@@ -246,8 +246,8 @@ class HolderVisits:
                     break
         self._on_wait(())
 
-    def _hint(self) -> Hint:
-        hint = (
+    def _hint(self, presence: Presence) -> Hint:
+        hint = advise_on_outdated(presence.outdated) + (
             advise("Run `capsa verify`.")
             if self._wait
             else at_terminal("Run the command again when one is online, or add --wait.")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from datetime import datetime
 from typing import Final
 
@@ -28,7 +27,7 @@ from capsa.core.messages import LIST_MAX
 from capsa.core.search.lines import ID_PART
 from capsa.core.search.usage import FolderUsage, Usage
 from capsa.core.text.times import moment
-from capsa.errors import UnknownKindError, UsageError
+from capsa.errors import UsageError
 from capsa.runtime import Lane
 
 DEPTH_MAX: Final = 100
@@ -121,16 +120,16 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
         bin_days=status.shortest_bin or None,
         targets={line.name: line.size for line in await ask_targets(connection)},
     )
-    with suppress(UnknownKindError):
-        shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
-        for share in shares:
-            if share.owner == connection.home.owner:
-                found = replace(found, removed=share.size, removed_until=moment(share.until))
+    shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
+    for share in shares:
+        if share.owner == connection.home.owner:
+            found = replace(found, removed=share.size, removed_until=moment(share.until))
     if not selection.path:
         with unless_unreadable():
             found = replace(found, compactable=await estimate_compactable(connection))
-    if selection.path or (balance := await ask_balance(connection)).here is None:
+    if selection.path:
         return found
+    balance = await ask_balance(connection)
     elsewhere, estimated = balance.kept_by + balance.own_computers, any(one.estimated for one in balance.owners)
     # No holder has reported its usage, and only other computers have the receipts, so keep the estimate.
     if estimated and not elsewhere:

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.late import refresh_late_backups
 from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.count import count_files
-from capsa.errors import UnknownKindError
 
 
 async def count_needed(connection: CommandContext) -> None:
@@ -17,6 +14,5 @@ async def count_needed(connection: CommandContext) -> None:
     The next backup then stores lost files again.
     """
     await refresh_late_backups(connection)
-    with suppress(UnknownKindError):
-        summary = await ask_summary(connection.link)
-        await count_files(connection.link, await connection.contents(), summary, connection.clock.now())
+    summary = await ask_summary(connection.link)
+    await count_files(connection.link, await connection.contents(), summary, connection.clock.now())

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from contextlib import suppress
 from datetime import datetime
 
 from msgspec import Struct
@@ -25,7 +24,6 @@ from capsa.core.snapshots.rules import COMPLETE, DAMAGED
 from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import means_latest, shows
 from capsa.core.text.times import moment
-from capsa.errors import UnknownKindError
 
 
 class Snapshot(Struct, frozen=True):
@@ -174,13 +172,12 @@ async def describe_snapshots(connection: CommandContext, found: Sequence[StoredS
     link = connection.link
     without_listing: set[str] = set()
     listed = [Snapshot.of(one) for one in found]
-    with suppress(UnknownKindError):
-        summary = await ask_summary(link)
-        is_doubtful = summary.suspects_loss or summary.searching or summary.unchecked
-        if is_doubtful or summary.targets.replace_members or any(one.lacking for one in listed):
-            grading = await grade_snapshots(link, await connection.contents(), found, with_targets=True)
-            without_listing = {one.id for one in grading.without_listing}
-            listed = await _apply_grades(connection, listed, grading, summary.targets)
+    summary = await ask_summary(link)
+    is_doubtful = summary.suspects_loss or summary.searching or summary.unchecked
+    if is_doubtful or summary.targets.replace_members or any(one.lacking for one in listed):
+        grading = await grade_snapshots(link, await connection.contents(), found, with_targets=True)
+        without_listing = {one.id for one in grading.without_listing}
+        listed = await _apply_grades(connection, listed, grading, summary.targets)
     return await allow_for_targets(connection, listed, without_listing)
 
 

@@ -17,12 +17,12 @@ from capsa.api.results import Balance
 from capsa.api.space.survey import SpaceSurvey, SurveyedFolder
 from capsa.api.targets.listing import ask_targets
 from capsa.client.files.blocks import unless_unreadable
-from capsa.core.control.claims import BIN_DAYS, BinShare, BinShares, DescribeBin
+from capsa.core.control.claims import BIN_DAYS, BinShares, DescribeBin
 from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
 from capsa.core.control.targets import TargetLine
 from capsa.core.health.space import Place, PlaceKind, Ranking, SpaceUse, Use, is_out_of_space, rank
 from capsa.core.store.free_space import Margin
-from capsa.errors import CapsaError, UnknownKindError
+from capsa.errors import CapsaError
 from capsa.platform.space import available_space
 from capsa.suppression import suppress_and_log
 
@@ -62,11 +62,10 @@ def _is_disk_tight(connection: CommandContext) -> bool:
 
 async def _find_uses(connection: CommandContext) -> list[SpaceUse]:
     """Return all that takes space, except for the bins of targets."""
-    balance, shares = await ask_balance(connection), tuple[BinShare, ...]()
-    with suppress(UnknownKindError):
-        shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
+    balance = await ask_balance(connection)
+    shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
     binned = sum(share.size for share in shares)
-    here = max(0, (balance.here or 0) - sum(share.size for share in shares if share.owner == connection.home.owner))
+    here = max(0, balance.here - sum(share.size for share in shares if share.owner == connection.home.owner))
     uses = [SpaceUse(Use.BIN, binned, local_size=binned), *_uses_of_members(balance)]
     with unless_unreadable():
         can_drop = bool(await find_other_places(connection))

@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from capsa.advice import advise, at_terminal
+from capsa.advice import at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.targets.listing import ask_targets
 from capsa.core.control.commands import Done
@@ -16,7 +16,7 @@ from capsa.core.control.targets import AcknowledgeCorrections, SeenCorrections, 
 from capsa.core.health.fat32 import warn_of_fat32
 from capsa.core.health.parity import check_corrections
 from capsa.core.targets.layout import FOLDER
-from capsa.errors import RefusedError, UnknownKindError, UsageError
+from capsa.errors import UsageError
 from capsa.platform.machine.drives import is_on_fat
 from capsa.platform.space import disk_space
 from capsa.stores.targets.directory import in_own_thread
@@ -24,22 +24,14 @@ from capsa.stores.targets.directory import in_own_thread
 _ANSWER_SECONDS: Final = 20.0
 
 
-async def check_parity_choice(connection: CommandContext, address: TargetAddress, parity: object) -> None:
-    """Raise unless the node can switch parity on or off for the target at an address. None stands for no choice."""
+def check_parity_choice(address: TargetAddress, parity: object) -> None:
+    """Raise `UsageError` unless parity can be switched for the target at an address. None stands for no choice."""
     if parity is None:
         return
     if not isinstance(parity, bool):
         raise UsageError("parity must be True, False or None.")
     if not address.kind.has_parity:
         raise UsageError("Only a target in a folder can have parity.", at_terminal("Leave out --parity."))
-    try:
-        await connection.link.ask(AcknowledgeCorrections(), Done)
-    except UnknownKindError:
-        # A node that does not know this request has no parity, and would silently ignore the choice.
-        raise RefusedError(
-            "The running node is an earlier version of capsa, which cannot switch parity on or off.",
-            advise("Run `capsa restart`, and try again."),
-        ) from None
 
 
 async def warn_of_file_system(line: TargetLine, stored: int) -> tuple[str, ...]:

@@ -4,26 +4,24 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
-from capsa.advice import advise
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import OtherTarget, moment_if
 from capsa.client.copies.replication import cached_summary
-from capsa.core.control.targets import Condition, ListTargetKinds, ListTargets, TargetKinds, TargetLine, Targets
+from capsa.core.control.targets import Condition, ListTargets, TargetLine, Targets
 from capsa.core.copies.grades import GradeSummary, TargetCoverage
 from capsa.core.health.parity import advise_on_missing_parity, warn_of_corrections
 from capsa.core.health.targets import OVERDUE_DAYS, check_overdue, describe_target, find_places, is_overdue, protecting
 from capsa.core.snapshots.selector import ID_SHOWN
-from capsa.core.target_kinds import FOLDER_KIND, ORIGINAL_KINDS, TargetKind, kind_of
+from capsa.core.target_kinds import FOLDER_KIND, kind_of
 from capsa.core.targets.typed_places import looks_remote
 from capsa.core.text.times import moment
-from capsa.errors import CapsaError, NotFoundError, RefusedError, UnknownKindError, UsageError
+from capsa.errors import CapsaError, NotFoundError, UsageError
 from capsa.suppression import suppress_and_log
 
 if TYPE_CHECKING:
@@ -107,24 +105,8 @@ class Target(Struct, frozen=True):
 
 
 async def ask_targets(connection: CommandContext, *, look: bool = False) -> tuple[TargetLine, ...]:
-    """Return what the node knows of the targets; a running node of an earlier release knows none."""
-    with suppress(UnknownKindError):
-        return (await connection.link.ask(ListTargets(look), Targets)).lines
-    return ()
-
-
-async def check_node_knows(connection: CommandContext, kind: TargetKind) -> None:
-    """Raise `RefusedError` if the running node is too old for a kind of backup target, such as SFTP.
-
-    Such a node might mistake the target's location for a folder.
-    """
-    with suppress(UnknownKindError):
-        if kind in ORIGINAL_KINDS or kind.name in (await connection.link.ask(ListTargetKinds(), TargetKinds)).names:
-            return
-    raise RefusedError(
-        f"The running node is an older version of capsa, which cannot use {kind.name} targets.",
-        advise("Run `capsa restart`, and try again."),
-    )
+    """Return what the node knows of the targets."""
+    return (await connection.link.ask(ListTargets(look), Targets)).lines
 
 
 async def ask_coverage(connection: CommandContext) -> TargetCoverage:

@@ -15,7 +15,7 @@ from capsa.api.home.create import SourceReport
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.targets.addresses import advise_on_missing_folder, advise_on_refused_bucket, is_on_same_disk
-from capsa.api.targets.listing import ask_targets, check_node_knows
+from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import note_shared_disk, run_task
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress, Task
@@ -62,7 +62,6 @@ class TargetSource:
     """The ids of the networks that the owner had left by the target's last update."""
 
     async def read_into(self, connection: CommandContext) -> SourceReport:
-        await check_node_knows(connection, self.address.kind)
         line = next((one for one in await ask_targets(connection, look=True) if one.id == self.id), None)
         if line is not None and line.address.location != self.address.location:
             return await self._read_copy_into(connection, line.name)

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Sequence, Set
-from contextlib import suppress
 
 from msgspec import Struct
 
@@ -24,12 +23,11 @@ from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import make_release
 from capsa.core.control.commands import Done
-from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
-from capsa.core.control.targets import HeldBack, ListHeldBack, ReleaseOnTarget, Task
+from capsa.core.control.targets import HeldBack, ListHeldBack, ReleaseOnTarget
 from capsa.core.ids import ClaimId, NetworkId
 from capsa.core.messages import LIST_MAX
 from capsa.core.signatures import decode_signed, sign_again
-from capsa.errors import UnknownKindError, UnreachableError
+from capsa.errors import UnreachableError
 
 
 async def offer_releases(connection: CommandContext, target: str, *, drop_removed: bool) -> None:
@@ -48,18 +46,6 @@ async def offer_releases(connection: CommandContext, target: str, *, drop_remove
 async def find_last_backups(connection: CommandContext, target: str) -> list[str]:
     """Return the sorted paths of removed files that a full target keeps unless the owner asks to drop them."""
     return sorted((await _sort_held_back(connection, target)).removed_paths)
-
-
-async def choose_collection(connection: CommandContext, target: str, *, drop_removed: bool) -> Task:
-    """Choose the garbage collection task that frees space on a full target.
-
-    A node of capsa 0.4.0 cannot drop removed files early, and has to wait until they expire from the bin.
-    """
-    if drop_removed:
-        with suppress(UnknownKindError):
-            await connection.link.ask(DescribeTargetBin(target, is_probe=True), TargetBin)
-            return Task.DROP_UNLISTED
-    return Task.COLLECT
 
 
 class _SortedClaims(Struct):

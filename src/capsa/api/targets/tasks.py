@@ -22,10 +22,10 @@ from capsa.api.targets.addresses import (
 )
 from capsa.api.targets.disks import check_parity_choice, warn_of_file_system
 from capsa.api.targets.inheritance import count_catalogs_from_targets, count_inherited
-from capsa.api.targets.listing import Target, ask_targets, check_node_knows, describe_targets, find_target, named_target
+from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
 from capsa.api.targets.outcomes import TargetUpdate, advise_on_empty_server, describe_error, describe_work
 from capsa.api.targets.sole_copies import describe_sole_copies
-from capsa.api.targets.space import choose_collection, offer_releases
+from capsa.api.targets.space import offer_releases
 from capsa.client.copies.targets import finish_task
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import (
@@ -112,8 +112,7 @@ async def add_target(
     if source is not None and (known := find_target(lines, os.fspath(place))):
         return AddedTarget((await describe_targets(connection, [known]))[0], new=False, size=0)
     address = await parse_address(place, service, [line.address for line in lines])
-    await check_parity_choice(connection, address, parity)
-    await check_node_knows(connection, address.kind)
+    check_parity_choice(address, parity)
     if source is not None and (known := _find_on_server(lines, address)):
         # The server is not asked yet, so that the snapshot is made even if the server refuses or hangs.
         return AddedTarget((await describe_targets(connection, [known]))[0], new=False, size=0)
@@ -288,7 +287,7 @@ async def _free_space(
     unreadable = NotFoundError, IntegrityError, UnreachableError
     with suppress_and_log(*unreadable, reason="The data that is already in the target's bin can still be deleted."):
         await offer_releases(connection, target, drop_removed=drop_removed)
-    collection = await choose_collection(connection, target, drop_removed=drop_removed)
+    collection = Task.DROP_UNLISTED if drop_removed else Task.COLLECT
     return await run_task(connection, collection, target, progress=progress)
 
 
@@ -365,7 +364,6 @@ async def import_target(
 ) -> ImportedTarget:
     """Have the running node take the blocks that it should hold from another member's target, which is only read."""
     address = await parse_address(place, service)
-    await check_node_knows(connection, address.kind)
     done = await run_task(connection, Task.IMPORT, address=address, progress=progress)
     warnings = describe_skipped(done, "the target")
     if done.unreadable:

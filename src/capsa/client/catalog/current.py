@@ -33,7 +33,7 @@ from capsa.core.keys import OwnerKeys
 from capsa.core.members.choices import CopyRule
 from capsa.core.messages import LIST_MAX
 from capsa.core.text.advice import may_be_on_target
-from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 _PATIENCE_SECONDS: Final = 3.0
 """How long to wait for other nodes to send the pages of a forked catalog's other branch."""
@@ -210,9 +210,7 @@ class CurrentContents(CatalogView):
                 self.lost_catalogs.append(LostCatalog(one.loss, gap.called))
             else:
                 self._note(gap)
-        # A running node of an older release cannot gather pages. A missing page then raises an error when it is read.
-        with suppress(UnknownKindError):
-            await self._fetch_or_fall_back()
+        await self._fetch_or_fall_back()
         await self._read_branches()
         return self
 

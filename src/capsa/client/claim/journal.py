@@ -256,7 +256,7 @@ class Journal:
         return self._hash(path.encode() + _FOLDER_MARK)
 
     async def knows_no_files(self) -> bool:
-        """Whether the journal certainly has no record of any file. A node of capsa 0.5.0 or earlier never says so."""
+        """Whether the journal certainly has no record of any file."""
         return (await self._link.ask(Recall((), ()), Recalled)).is_empty
 
     async def forget_origins(self, origins: Sequence[Origin]) -> None:

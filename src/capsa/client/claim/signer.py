@@ -36,7 +36,7 @@ from capsa.core.files.tree import SealedPage
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import SigningKey
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
-from capsa.errors import CapsaError, UnknownKindError
+from capsa.errors import CapsaError
 from capsa.suppression import suppress_and_log
 
 SizedBlocks: TypeAlias = Sequence[tuple[BlockId, int]]
@@ -141,25 +141,8 @@ class Signer:
 
             return (await self._link.outages.repeat(request, lambda reply: _lacks_holder(items, reply.durable))).durable
 
-        numbers = {claim: claim.parts for claim in claims}
-        try:
-            await _sign_remaining(PartBuilder(commit), claims)
-        except UnknownKindError:
-            # A running node of an older release does not know this request, so the claims are still unsigned.
-            for claim, number in numbers.items():
-                claim.parts = number
-            return None
+        await _sign_remaining(PartBuilder(commit), claims)
         return new
-
-    async def commit_leads_first(self, claims: Sequence[OpenClaim], *, wait: bool) -> None:
-        """Sign and commit claims (pins) on shared packs, in a way that avoids duplicate uploads by capsa 0.2.0.
-
-        When that release repairs a claim part (a signed list of blocks), it sends a block once for each claim on it,
-        but it takes small parts first. So the first claim on each pack goes into a separate, small part.
-        """
-        leads = {block: claim for claim in reversed(claims) for block, _ in claim.unsigned}
-        await self.commit_all([*dict.fromkeys(leads.values())], wait=wait)
-        await self.commit_all(claims, wait=wait)
 
     async def commit(self, number: int, items: Sequence[ClaimItem], *, wait: bool = True) -> Sequence[int]:
         """Sign a list of local blocks to keep (a claim part), and have the node store and replicate it.

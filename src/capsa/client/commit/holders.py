@@ -7,7 +7,6 @@ data.
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Final
 
 from capsa.advice import Hint, at_terminal
@@ -16,7 +15,7 @@ from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.control.target_writes import HeldOnTarget, HoldOnTarget
 from capsa.core.messages import LIST_MAX
-from capsa.errors import UnknownKindError, UnreachableError
+from capsa.errors import UnreachableError
 
 STAGED_SIZE: Final = 32 * 1024 * 1024
 """The bytes of a large file that one request copies to a target."""
@@ -70,9 +69,6 @@ async def update_target(link: ControlClient, path: str) -> None:
 
 
 async def _ask(link: ControlClient, path: str, request: HoldOnTarget) -> None:
-    held = HeldOnTarget(is_held=False)
-    # A running node of an older release does not know this request.
-    with suppress(UnknownKindError):
-        held = await link.ask(request, HeldOnTarget)
+    held = await link.ask(request, HeldOnTarget)
     if not held.is_held:
         raise NoHolderError(path, held.reason, held.hint)

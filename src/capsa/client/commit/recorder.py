@@ -19,7 +19,6 @@ from capsa.client.commit.holders import NoHolderError, lacks_remote_copy, requir
 from capsa.client.commit.salvage import Salvage
 from capsa.client.copies.replication import find_irreplaceable
 from capsa.client.link import ControlClient
-from capsa.client.members import ask_allowed_formats
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closing_heads, new_chain
 from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, VersionEntry
@@ -43,7 +42,7 @@ from capsa.core.control.commands import (
     ScheduleRelease,
     TakeHeadLock,
 )
-from capsa.core.control.packs import AllowedFormats
+from capsa.core.control.packs import AllowedFormats, CheckFormats
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
@@ -55,7 +54,6 @@ from capsa.errors import (
     LostConnectionError,
     NoQuorumError,
     NoSpaceError,
-    UnknownKindError,
     UnreachableError,
 )
 from capsa.net.session import Session
@@ -125,11 +123,11 @@ class Recorder:
         packs: bool = False,
         pages: CatalogPageCache | None = None,
     ) -> None:
-        """Create a recorder. If `packs` is false, it writes only formats that every version of capsa reads.
+        """Create a recorder. If `packs` is false, it never writes packs or compact catalog pages.
 
         `pages` is a cache of catalog pages that may be shared with readers.
         """
-        self._forms = None if packs else AllowedFormats()
+        self._may_pack = None if packs else False
         self.link = link
         self.owner = owner
         self.signer = signer
@@ -141,11 +139,11 @@ class Recorder:
         """Return the catalog as it is now."""
         return await read_contents(self.link, self.owner, self._pages)
 
-    async def forms(self) -> AllowedFormats:
-        """Return which newer storage formats, such as packs, the other computers' versions of capsa allow."""
-        if self._forms is None:
-            self._forms = await ask_allowed_formats(self.link)
-        return self._forms
+    async def may_pack(self) -> bool:
+        """Whether the node's settings allow packs and compact catalog pages."""
+        if self._may_pack is None:
+            self._may_pack = (await self.link.ask(CheckFormats(), AllowedFormats)).for_owner
+        return self._may_pack
 
     async def transact[T](self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
         """Run `work` in a catalog transaction, under this computer's write lock. It is retried if the node restarts."""
@@ -188,7 +186,7 @@ class Recorder:
                 before = await CurrentContents(self.link, self.owner, heads, self._pages).read(taken.missing)
                 if taken.needs_quorum:
                     before.check_current()
-                reply = await self._ask_chain()
+                reply = await self.link.ask(TellChain(), ChainReply)
                 chain = NodeId(reply.device)
                 if forks.has_forked(before, chain):
                     await self._change_chain(session)
@@ -217,14 +215,6 @@ class Recorder:
                 # If the connection is lost, the node frees the lock by itself.
                 with suppress(LostConnectionError):
                     await self.link.ask_on(session, FreeHeadLock(), Done)
-
-    async def _ask_chain(self) -> ChainReply:
-        """Ask the node under which device id it signs catalog heads: its own id, or a new id after a fork."""
-        try:
-            return await self.link.ask(TellChain(), ChainReply)
-        except UnknownKindError:
-            # A running node of an older release does not know this request.
-            return ChainReply(self.owner.device)
 
     async def _change_chain(self, session: Session) -> None:
         """Start a new chain of catalog heads after a fork. The local node records it before any head is signed."""
@@ -557,9 +547,6 @@ class CatalogTransaction:
                 raise
             reason = error.message if request.needs_target else ""
             raise NoHolderError(self.entries[0].key, reason, error.advice) from None
-        # A running node of an older release ignores `needs_holder`, so the result is checked here too.
-        if request.needs_holder and not request.needs_target and not published.members:
-            raise NoHolderError(self.entries[0].key)
         return published
 
     def _can_wait(self, replaced: Sequence[ClaimId]) -> bool:
@@ -581,7 +568,7 @@ class CatalogTransaction:
                 taken=[*self._copied, *(entry for share in shares for entry in share.entries)],
                 secret=owner.keys.convergence,
                 new_claim=lambda: page_claim(recorder.new_claim()),
-                compact=(await recorder.forms()).for_owner,
+                compact=await recorder.may_pack(),
             )
             try:
                 return await self.before.drive(steps), [share.fold for share in shares]

@@ -39,7 +39,6 @@ from capsa.errors import (
     IntegrityError,
     NotFoundError,
     SurpriseError,
-    UnknownKindError,
     UnreachableError,
 )
 
@@ -128,10 +127,8 @@ class Catalog:
         """
         released: set[ClaimId] = set()
         for claims in batched([version.claim for version in versions], LIST_MAX):
-            # A running node of an older release does not know this request.
-            with suppress(UnknownKindError):
-                found = await self._link.ask(FindReleased(tuple(claims)), ReleasedFound)
-                released.update(claims[index] for index in found.indexes)
+            found = await self._link.ask(FindReleased(tuple(claims)), ReleasedFound)
+            released.update(claims[index] for index in found.indexes)
         self._given_up |= released
         return released
 

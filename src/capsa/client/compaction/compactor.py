@@ -136,7 +136,7 @@ class Compactor:
 
     async def _is_any_without_local_copy(self, moves: Sequence[_Move]) -> bool:
         room = await ask_room(self._link, [move.need.version.claim for move in moves])
-        return room is not None and room.without_local_copy
+        return room.without_local_copy
 
     async def _copy(self, need: PackedNeed, claim_id: ClaimId, outbox: Outbox) -> _Move:
         """Copy a version's chunks out of the packs being compacted, and write a new Merkle tree for it."""

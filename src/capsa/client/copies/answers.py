@@ -8,7 +8,7 @@ from enum import Enum, auto
 from msgspec import Struct
 
 from capsa.client.link import ControlClient
-from capsa.core.control.status import HoldersReply, Peers, PeersReply
+from capsa.core.control.status import HoldersReply
 from capsa.core.ids import format_id
 from capsa.core.messages import Message
 
@@ -52,8 +52,5 @@ async def ask_holders(link: ControlClient, request: Message) -> Answers:
     `request` is any control message whose reply is a `HoldersReply`.
     """
     reply = await link.ask(request, HoldersReply)
-    silent = {line.node: line.name for line in reply.silent or ()}
-    # A running node of an older release does not report who failed to answer, so the offline nodes are used instead.
-    if reply.silent is None:
-        silent = {line.node: line.name for line in (await link.ask(Peers(), PeersReply)).nodes if line.state != "alive"}
+    silent = {line.node: line.name for line in reply.silent}
     return Answers({line.node: set(line.indexes) for line in reply.nodes}, silent)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence
-from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct, field
@@ -30,7 +29,6 @@ from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.choices import CopyRule
 from capsa.core.members.named_nodes import AwayLine
-from capsa.errors import UnknownKindError
 
 BATCH_MAX: Final = 1024
 """The maximum number of claims or blocks in one request."""
@@ -81,10 +79,7 @@ class VersionCopies(Struct, frozen=True):
 
 async def is_own(link: ControlClient, device: NodeId, *, home: NodeId) -> bool:
     """Whether this computer (`home`) is responsible for a device's files: its own, or a revoked device's."""
-    # A running node of an older release does not know this request.
-    with suppress(UnknownKindError):
-        return device == home or (await link.ask(DescribeDevice(device), DeviceReport)).revoked
-    return False
+    return device == home or (await link.ask(DescribeDevice(device), DeviceReport)).revoked
 
 
 async def wait_for_inheritance(link: ControlClient) -> None:
@@ -136,11 +131,9 @@ async def ask_watched(
     Versions whose claims the node does not know completely are left out.
     """
     found: dict[ClaimId, VersionCopies] = {}
-    # A running node of an older release does not know this request.
-    with suppress(UnknownKindError):
-        for batch in batched([version for version in versions if version.dot.device != home], BATCH_MAX):
-            reply = await link.ask(CountWatched(tuple(version.claim for version in batch)), CopiesReply)
-            found |= _read_reply(reply, batch, counted=False)
+    for batch in batched([version for version in versions if version.dot.device != home], BATCH_MAX):
+        reply = await link.ask(CountWatched(tuple(version.claim for version in batch)), CopiesReply)
+        found |= _read_reply(reply, batch, counted=False)
     return found
 
 
@@ -149,12 +142,10 @@ def _read_reply(reply: CopiesReply, versions: Sequence[VersionEntry], *, counted
 
     Versions are left out if the node does not know all their blocks. `counted` is copied into each result.
     """
-    # A running node of an older release does not report offline copies.
-    offline = reply.offline or (0,) * len(versions)
     offloaded, safe = set(reply.offloaded), set(reply.safe_on_targets)
     # A computer that was lost may not have sent all parts of a claim.
     partial = {one.claim for one, blocks in zip(versions, reply.blocks, strict=False) if blocks < one.blocks}
-    lines = zip(versions, reply.durable, reply.wanted, offline, strict=True)
+    lines = zip(versions, reply.durable, reply.wanted, reply.offline, strict=True)
     return {
         version.claim: VersionCopies(
             version,
@@ -245,7 +236,7 @@ class Holdings(Struct):
         reply = await link.ask(Holders(tuple(blocks), here_only), HoldersReply)
         self.drops_local_copies = reply.drops_local_copies
         self.on_targets += reply.on_targets
-        self.silent |= {line.node: line.name for line in reply.silent or ()}
+        self.silent |= {line.node: line.name for line in reply.silent}
         for line in reply.nodes:
             held = {index for index in line.indexes if index < len(blocks)}
             self.holders[NodeId(line.node)] += len(held)

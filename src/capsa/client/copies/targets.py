@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 
 from capsa.client.link import ControlClient
 from capsa.core.control.targets import ListSoleClaims, ListTargets, SoleClaims, Targets, TargetWork, Task, WorkOnTarget
 from capsa.core.ids import CLAIM_ID_SIZE
-from capsa.errors import CapsaError, UnknownKindError
+from capsa.errors import CapsaError
 from capsa.runtime import Entropy
 from capsa.suppression import suppress_and_log
 
@@ -27,11 +26,9 @@ async def finish_task(link: ControlClient, request: WorkOnTarget, progress: Call
 async def ask_sole_claims(link: ControlClient, target: str) -> set[bytes]:
     """Return the ids of the claims (requests to keep blocks) whose data would be lost without a backup target."""
     found, after = set[bytes](), b""
-    # A running node of an older release does not know this request.
-    with suppress(UnknownKindError):
-        while claims := (await link.ask(ListSoleClaims(target, after), SoleClaims)).claims:
-            found.update(claims)
-            after = claims[-1]
+    while claims := (await link.ask(ListSoleClaims(target, after), SoleClaims)).claims:
+        found.update(claims)
+        after = claims[-1]
     return found
 
 

@@ -37,7 +37,6 @@ from capsa.errors import (
     IntegrityError,
     LostConnectionError,
     NotFoundError,
-    UnknownKindError,
     UnreachableError,
 )
 from capsa.runtime import in_parallel
@@ -189,8 +188,6 @@ class CopyVerifier:
         self._shape = shape
         self.away: dict[NodeId, AwayLine] = {}
         """The nodes that did not answer."""
-        self.sampled: dict[NodeId, AwayLine] = {}
-        """The nodes that checked only samples instead of reading whole blocks."""
 
     async def verify(self, versions: AsyncIterator[VersionEntry]) -> AsyncIterator[VerifiedVersion]:
         """Have the holders prove that they still store each file version, and yield the results in order.
@@ -280,12 +277,6 @@ class CopyVerifier:
             found.add(reply.findings)
 
     async def _ask(self, message: Verify | VerifyBlocks) -> Verified:
-        try:
-            reply = await self._link.ask(message, Verified)
-        except UnknownKindError:
-            raise UnknownKindError(
-                "The running node is too old to verify copies.", "Restart it with this version of capsa."
-            ) from None
+        reply = await self._link.ask(message, Verified)
         self.away |= {NodeId(line.node): line for line in reply.away}
-        self.sampled |= {NodeId(line.node): line for line in reply.sampled}
         return reply

@@ -57,11 +57,8 @@ class LocalCopyDropper:
     async def put(
         self, put: Put, jobs: Iterable[Job], options: PutOptions, progress: Progress
     ) -> AsyncIterator[Stored]:
-        """Store files in batches by calling `put`, and drop each batch's local copies, unless the node is too old."""
-        if (room := await ask_room(self._link)) is None:
-            async for stored in put(jobs, replace(options, local_copy=True), progress):
-                yield stored
-            return
+        """Store files in batches by calling `put`, and drop each batch's local copies."""
+        room = await ask_room(self._link)
         self._window, options = window_size(room.room), replace(options, wait=True)
         if room.to_targets and not options.needs_holder:
             options = replace(options, route=Route.TARGETS, is_disk_full=self._window < _STREAMED_WINDOW_SIZE)
@@ -113,11 +110,11 @@ class LocalCopyDropper:
     async def drop_folder(self, folder: str) -> int:
         """Drop the local copies of a folder's stored files; return the bytes of current files that stay local."""
         room, contents, staying = await ask_room(self._link), await self._recorder.contents(), 0
-        self._to_targets = room is not None and room.to_targets
+        self._to_targets = room.to_targets
         current = (view.current async for view in contents.scan_folder(folder) if view.current)
         async for versions in abatched((one async for one in current if _is_worth_dropping(one)), BATCH_MAX):
             paths = [one.key for one in versions if one.copies or self._to_targets]
-            gone = await self.drop_files(paths) if room else set()
+            gone = await self.drop_files(paths)
             staying += sum(one.size for one in versions if one.key not in gone)
         return staying
 

@@ -15,7 +15,6 @@ from capsa.net.rpc import RequestLimiter
 if TYPE_CHECKING:
     from capsa.client.encode.compression import ParallelCompressor
     from capsa.client.encode.piece_index import Row
-    from capsa.core.control.packs import AllowedFormats
 
 WHOLE_SIZE_MAX: Final = 4 * 1024 * 1024
 """The size of the largest file that is encoded in memory as a whole. Larger files are streamed to the node."""
@@ -33,7 +32,7 @@ class SharedWrites:
         self._received = RequestLimiter(LIST_MAX, RECEIVED_SIZE_MAX)
         self.indexed_roots: frozenset[object] | None = None
         """The roots of the other computers' catalogs when their files were last added to the deduplication index."""
-        self.format_checks: CallBatcher[None, AllowedFormats] = CallBatcher()
+        self.format_checks: CallBatcher[None, bool] = CallBatcher()
         self.index_lookups: CallBatcher[bytes, dict[bytes, bytes]] = CallBatcher()
         self.index_updates: CallBatcher[Row, None] = CallBatcher()
         self.compressor: ParallelCompressor | None = None

@@ -113,7 +113,7 @@ class WholeFile:
         head = memoryview(data)[: self._shape.chunk_size]
         if is_private or not is_worth_chunking(metadata.media_type, head, self._shape, Compressor()):
             return False
-        return (await self._shared.format_checks.call(lambda _: self._recorder.forms())).for_members
+        return await self._shared.format_checks.call(lambda _: self._recorder.may_pack())
 
     async def _index_other_computers(self, contents: CatalogView) -> None:
         """Add the files that the owner's other computers have stored since the last time to the index."""

@@ -22,7 +22,6 @@ from capsa.errors import (
     IntegrityError,
     LostConnectionError,
     NotFoundError,
-    UnknownKindError,
     UnreachableError,
 )
 from capsa.suppression import log_suppressed
@@ -106,10 +105,10 @@ async def block_ids(
 
 @contextmanager
 def unless_unreadable() -> Iterator[None]:
-    """Suppress the errors that mean that blocks are missing or in a newer format, or that the node is too old."""
+    """Suppress the errors that mean that blocks are missing or in a newer format."""
     try:
         yield
     except LostConnectionError:
         raise
-    except (FormatError, IntegrityError, NotFoundError, UnknownKindError, UnreachableError) as error:
+    except (FormatError, IntegrityError, NotFoundError, UnreachableError) as error:
         log_suppressed(error, reason="The step that needs the unreadable data is skipped.")

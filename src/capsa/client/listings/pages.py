@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Container, Iterable, Mapping, Sequence
-from contextlib import suppress
 from typing import Final, Self
 
 from capsa.client.catalog.contents import CatalogView
@@ -17,14 +16,12 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Child, Inner, PageRef, Place, Steps, fetch, fetch_root, places_in
 from capsa.core.catalog.scan import PathRange, PathRanges
-from capsa.core.control.catalog import Gathered
 from capsa.core.snapshots.listing import versions_on
 from capsa.errors import (
     FormatError,
     IntegrityError,
     LostConnectionError,
     NotFoundError,
-    UnknownKindError,
     UnreachableError,
 )
 
@@ -95,10 +92,9 @@ class ListingPages:
     async def _read_each[T](self, steps: Mapping[PageRef, Steps[T]]) -> AsyncIterator[tuple[PageRef, T]]:
         """Fetch pages in batches and yield each page's parsed result. Mark the listings of unreadable pages."""
         for some in batched(steps, _FETCHED_TOGETHER):
-            ids, gathered = tuple(dict.fromkeys(ref.id for ref in some)), Gathered((), lost=False)
+            ids = tuple(dict.fromkeys(ref.id for ref in some))
             # Gathering stores the pages on the local node, so that they can be read offline.
-            with suppress(UnknownKindError):
-                gathered = await self._link.gather_blocks(ids)
+            gathered = await self._link.gather_blocks(ids)
             blocks = await self._link.fetch_several([block for block in ids if block not in gathered.missing])
             contents = CatalogView(self._link, {}, made={block: bytes(data) for block, data in blocks.items()})
             for ref in some:
@@ -124,8 +120,7 @@ async def fetch_all_pages(link: ControlClient, root: PageRef | None) -> bool:
     """Have the node fetch and check the pages of a listing, without parsing a leaf; return whether all came at once."""
     pages = await ListingPages.read(link, [root])
     for some in batched(dict.fromkeys(ref.id for ref in pages.users), _FETCHED_TOGETHER):
-        with suppress(UnknownKindError):
-            await link.gather_blocks(some)
+        await link.gather_blocks(some)
         if len(await link.fetch_several(some)) < len(some):
             return False
     return not pages.unreadable

@@ -41,7 +41,7 @@ from capsa.core.snapshots.record import (
     was_forgotten,
 )
 from capsa.core.snapshots.runs import RunRecord
-from capsa.errors import LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
+from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
 
 FOLDER: Final = ".capsa-snapshots"
 """The hidden catalog folder that holds the snapshot records. capsa 0.1.0 lists them as ordinary files."""
@@ -282,8 +282,7 @@ async def fetch_small(
     gathered = Gathered((), lost=False)
     if left := tuple(entry.root for entry in entries if entry.root not in blocks):
         # Gather the blocks first, because fetching would try to connect to the offline nodes for each block.
-        with suppress(UnknownKindError):
-            gathered = await link.gather_blocks(left)
+        gathered = await link.gather_blocks(left)
     for entry in entries:
         if entry.root not in blocks:
             try:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct, field
@@ -36,7 +35,7 @@ from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.text.quantities import count_of
-from capsa.errors import CapsaError, NotFoundError, UnknownKindError, UnreachableError
+from capsa.errors import CapsaError, NotFoundError, UnreachableError
 
 _TOGETHER: Final = 256
 _SIZE_TOGETHER: Final = 1024 * 1024 * 1024
@@ -160,9 +159,7 @@ class FileOffloader:
         if self._undo:
             small = [one for one in view.versions if not self._is_large(one) and self._own[one.dot.device]]
             mine = tuple(one.claim for one in small if one.dot.device == self._home and one.size > TINY_SIZE_MAX)
-            without_local_copy = (
-                mine and (room := await ask_room(self._link, mine[:BATCH_MAX])) and room.without_local_copy
-            )
+            without_local_copy = mine and (await ask_room(self._link, mine[:BATCH_MAX])).without_local_copy
             own += tuple(one for one in small if without_local_copy or one.dot.device != self._home)
         if not own:
             return Offloaded(view.path, stays="device" if large else "small")
@@ -193,22 +190,19 @@ class FileOffloader:
         others = {one.device for one in snapshots} - {self._home}
         revoked = {device for device in sorted(others) if await is_own(self._link, device, home=self._home)}
         pages = await ListingPages.read(self._link, [one.record.listing for one in snapshots if one.device in revoked])
-        # A node that is too old to know this request has no snapshots either.
-        with suppress(UnknownKindError):
-            for some in batched(versions, _TOGETHER):
-                shown = pages.versions(PathRange.only(path) for _, path in some)
-                batches = tuple(sorted({version.claim[:BATCH_SIZE] async for version, _ in shown})[:LIST_MAX])
-                asked = SnapshotClaims(
-                    tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some), b"", batches
-                )
-                while True:
-                    reply = await self._link.ask(asked, ClaimsOfBatch)
-                    for claim, place in zip(reply.claims, reply.places, strict=True):
-                        found[some[place][1]].add(ClaimId(claim))
-                    # An older node ignores `after` and repeats its reply, which must end the loop too.
-                    if len(reply.claims) < LIST_MAX or reply.claims[-1] <= asked.after:
-                        break
-                    asked = replace(asked, after=reply.claims[-1])
+        for some in batched(versions, _TOGETHER):
+            shown = pages.versions(PathRange.only(path) for _, path in some)
+            batches = tuple(sorted({version.claim[:BATCH_SIZE] async for version, _ in shown})[:LIST_MAX])
+            asked = SnapshotClaims(
+                tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some), b"", batches
+            )
+            while True:
+                reply = await self._link.ask(asked, ClaimsOfBatch)
+                for claim, place in zip(reply.claims, reply.places, strict=True):
+                    found[some[place][1]].add(ClaimId(claim))
+                if len(reply.claims) < LIST_MAX:
+                    break
+                asked = replace(asked, after=reply.claims[-1])
         return [replace(file, in_snapshots=frozenset(found[file.path])) for file in files]
 
     async def _nothing(self, path: str) -> NotFoundError:
@@ -267,7 +261,7 @@ class FileOffloader:
 
     async def _has_only_targets(self) -> bool:
         """Whether targets take the place of the local copy, because the network has no other node."""
-        return (room := await ask_room(self._link)) is not None and room.to_targets
+        return (await ask_room(self._link)).to_targets
 
     async def _find_on_targets(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
         """Return the claims of the versions whose local copy was dropped because backup targets have the content.
@@ -276,11 +270,7 @@ class FileOffloader:
         """
         if not await self._has_only_targets():
             return set()
-        return {
-            one.claim
-            for one in versions
-            if (room := await ask_room(self._link, [one.claim])) and room.without_local_copy
-        }
+        return {one.claim for one in versions if (await ask_room(self._link, [one.claim])).without_local_copy}
 
     async def _take(self, step: OffloadStep, claims: Sequence[ClaimId]) -> _UnderReplicated:
         """Have the node run one step of offloading: make remote copies, delete local copies, or fetch them back.
@@ -303,14 +293,9 @@ class FileOffloader:
         return short
 
 
-async def ask_room(link: ControlClient, claims: Sequence[ClaimId] = ()) -> RoomReply | None:
-    """Ask the local node for its free disk space, and whether the claims' local copies were dropped.
-
-    Returns None if the node is too old to drop local copies.
-    """
-    with suppress(UnknownKindError):
-        return await link.ask(TellRoom(tuple(claims)), RoomReply)
-    return None
+async def ask_room(link: ControlClient, claims: Sequence[ClaimId] = ()) -> RoomReply:
+    """Ask the local node for its free disk space, and whether the claims' local copies were dropped."""
+    return await link.ask(TellRoom(tuple(claims)), RoomReply)
 
 
 def _unknown(what: str) -> UnreachableError:

@@ -178,7 +178,6 @@ async def disregard_unnamed(link: ControlClient, contents: CurrentContents) -> N
     A computer that is lost in the middle of a put can leave claims (pins) on such data. They are not released, because
     a catalog that is found later may refer to them.
     """
-    # A node that is too old to know these requests has no inherited claims.
     with unless_unreadable():
         stranded, reply = set[bytes](), Stranded()
         while (reply := await link.ask(ListStranded(reply.part), Stranded)).part:

@@ -12,7 +12,6 @@ Thumbnails are not needed, since they can be made again.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Sequence
-from contextlib import suppress
 from typing import Self
 
 from msgspec import Struct
@@ -31,8 +30,7 @@ from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.publications import Folder, combine
-from capsa.errors import UnknownKindError
+from capsa.core.publications import combine
 
 
 class Need(Struct, frozen=True, gc=False):
@@ -193,9 +191,6 @@ class NeededData:
         return Need(entry, self.snapshots[users.bit_length() - 1].device, snapshots=users)
 
     async def _of_publications(self) -> AsyncIterator[Need]:
-        folders: Sequence[Folder] = ()
-        # A running node of capsa 0.1.0 has no published folders.
-        with suppress(UnknownKindError):
-            folders = combine(await read_publications(self.link, self.contents.owner.network, own=True)).folders
+        folders = combine(await read_publications(self.link, self.contents.owner.network, own=True)).folders
         for page in (await ListingPages.read(self.link, [folder.listing for folder in folders])).users:
             yield Need(page, self.contents.owner.device)

@@ -180,8 +180,8 @@ class Publisher:
         changed, now_seen = await _find_changed(contents, indexes, seen if base == noted else b"")
         leaves, known = await self._pages(contents, base)
         known = {block: page for block, page in known.items() if page.claim in own}
-        new_claim, forms = partial(new_claim_in, self._recorder, self._batch), await self._recorder.forms()
-        writer = ListingWriter(self._owner.keys.convergence, new_claim, known, compact=forms.for_members)
+        new_claim = partial(new_claim_in, self._recorder, self._batch)
+        writer = ListingWriter(self._owner.keys.convergence, new_claim, known, compact=await self._recorder.may_pack())
 
         async def current(paths: PathRange) -> Versions:
             nonlocal now_seen

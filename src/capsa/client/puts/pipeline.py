@@ -280,19 +280,17 @@ class PutPipeline:
     async def _should_pack(self, jobs: Sequence[Job]) -> bool:
         """Whether to store these files in packs.
 
-        A backup uses packs if the owner's computers can read them. The caps of a put may go to any member, so all
-        members must be able to, and the files must be large enough together to be worth a pack.
+        A backup always does, unless the settings forbid it. The files of a put must be large enough together to be
+        worth a pack.
         """
         if self._options.movable:
-            return (await self._recorder.forms()).for_owner
+            return await self._recorder.may_pack()
         size = sum(_BLOCK_COST + (self._stages.shape.pack_size if job.size is None else job.size) for job in jobs)
-        return size > self._stages.shape.pack_size_min and (await self._recorder.forms()).for_members
+        return size > self._stages.shape.pack_size_min and await self._recorder.may_pack()
 
     async def _claim(self, drafts: Sequence[Draft]) -> None:
         """Sign and commit the claims on the files' blocks that are not claimed yet."""
-        has_old_holders = any(one.entry.packing for one in drafts) and not (await self._recorder.forms()).for_members
-        commit = self._recorder.signer.commit_leads_first if has_old_holders else self._recorder.signer.commit_all
-        await commit([draft.claim for draft in drafts], wait=self._options.wait)
+        await self._recorder.signer.commit_all([draft.claim for draft in drafts], wait=self._options.wait)
 
     async def _commit(self, jobs: Sequence[Planned], sent: _Sent) -> list[Stored]:
         """Claim and commit uploaded files. Upload them again if another local command has released them meanwhile.

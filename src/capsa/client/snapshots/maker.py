@@ -239,8 +239,7 @@ class SnapshotService:
         """
         base = before.record if before else None
         leaves, known = await contents.drive(pages_of(base.listing if base else None))
-        forms = await self._recorder.forms()
-        compact = forms.for_members if record.name == SHARED else forms.for_owner
+        compact = await self._recorder.may_pack()
         # This note names the folder's last listing in which all versions are claimed, which its record does not show.
         note = f"claimed-{note_name(self._recorder, record.prefix)}"
         is_claimed = bool(base and base.listing and self._notes.read(note) == base.listing.id)

@@ -81,10 +81,7 @@ async def read_past(
             "No computer that answers knows what you had stored at that time.",
             f"The earliest time is {_show_time(await find_restorable_time(link, reply.first, nodes, later=True))}."
             if reply.first
-            else (
-                "Ask the others to switch their computers on. Computers with capsa 0.2.0 or older keep no earlier "
-                "catalogs."
-            ),
+            else "Ask the others to switch their computers on.",
         )
     past = PastContents(link, [Head.parse(signed, owner.network) for signed in reply.heads], reply.dropped_since)
     lacking = list[NodeId]()

@@ -21,7 +21,7 @@ LOCAL_COPY: Final = ("auto", "yes", "no")
 class BackupSettings(Struct, frozen=True):
     """What a backup stores, how it does so, and when it is repeated.
 
-    A running node of an earlier release sends these fields by name to its child processes. So a field cannot be
+    A running node of the previous release sends these fields by name to its child processes. So a field cannot be
     renamed, and a new field needs a default.
     """
 

@@ -65,17 +65,6 @@ class MembersSynced(Message, frozen=True, array_like=True):
     """The owner's other computers that did not answer."""
 
 
-class FallBack(Message, frozen=True, array_like=True):
-    """An obsolete request to use an older catalog head, which `recover` of version 0.2 sends. The reply is `Done`.
-
-    It has no effect, because each reader now falls back by itself.
-    """
-
-    code = 152
-    newest: Id
-    complete: Id
-
-
 class Gather(Message, frozen=True, array_like=True):
     """Tell the local node to fetch and cache any of these small blocks that it lacks. The reply is `Gathered`."""
 

@@ -105,7 +105,7 @@ class Greeted(Message, frozen=True, array_like=True):
     serving: bool = False
     """Whether this is a long-running node, rather than a temporary node inside a command."""
     version: Text = ""
-    """The build of capsa that the node runs; empty for an older node."""
+    """The build of capsa that the node runs; empty for a temporary node."""
     large: bool = False
     """Whether the node accepts large frames."""
     shut_out: bool = False
@@ -725,7 +725,6 @@ _REPLIES: Replies = {
     catalog.SyncWithMembers: catalog.MembersSynced,
     catalog.FetchRemoteHeads: catalog.RemoteHeads,
     catalog.FetchRemoteBlock: Got,
-    catalog.FallBack: Done,
     catalog.Gather: catalog.Gathered,
     catalog.DescribeDevice: catalog.DeviceReport,
     CheckQuorum: Done,
@@ -795,7 +794,6 @@ _REPLIES: Replies = {
     targets.ListTargets: targets.Targets,
     targets.AddTarget: targets.TargetAdded,
     targets.WorkOnTarget: targets.TargetWork,
-    targets.ListTargetKinds: targets.TargetKinds,
     targets.DescribeWaits: targets.Waits,
     targets.RelyOnTarget: Done,
     targets.AcknowledgeCorrections: Done,

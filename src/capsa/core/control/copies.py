@@ -68,8 +68,6 @@ class Verified(Message, frozen=True, array_like=True):
     """The total bytes of the checked blocks, as far as their sizes are known."""
     away: Away = ()
     """The nodes that should have some of the blocks, but do not answer."""
-    sampled: Away = ()
-    """The nodes that proved only a sample of each block, because their capsa is too old to read whole blocks."""
 
 
 class VerifyBlocks(Message, frozen=True, array_like=True):

@@ -14,17 +14,18 @@ _Values: TypeAlias = Annotated[tuple[Annotated[bytes, Meta(max_length=200)], ...
 
 
 class CheckFormats(Message, frozen=True, array_like=True):
-    """Ask whether all readers are new enough for packs and compact catalog pages. The reply is `AllowedFormats`."""
+    """Ask whether the node's settings allow packs and compact catalog pages. The reply is `AllowedFormats`."""
 
     code = 195
 
 
 class AllowedFormats(Message, frozen=True, array_like=True):
-    """Whether packs and compact catalog pages may be used in data for the owner's computers, and for all members."""
+    """Whether packs and compact catalog pages may be used."""
 
     code = 196
     for_owner: bool = False
     for_members: bool = False
+    """The same as `for_owner`. Only a command of the previous release tells the two apart."""
 
 
 class FindPieces(Message, frozen=True, array_like=True):

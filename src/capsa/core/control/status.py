@@ -41,8 +41,8 @@ class HoldersReply(Message, frozen=True, array_like=True):
     """Whether this computer stores any files without a local copy. Such files may need fewer copies in total."""
     on_targets: Count = 0
     """How many of the blocks that are reported for the local node are really only on its targets."""
-    silent: NamedNodes | None = None
-    """The members that were offline or did not answer in time; None if the node is too old to report this."""
+    silent: NamedNodes = ()
+    """The members that were offline or did not answer in time."""
 
 
 class Contacts(Message, frozen=True, array_like=True):
@@ -149,8 +149,8 @@ class StatusReply(Message, frozen=True, array_like=True):
     """Whether the disk is too full to accept new blocks."""
     failure: Text = ""
     """How the store's disk has failed; empty if it has not. After a failure, nothing is written to the disk."""
-    outdated: NamedNodes = ()
-    """The nodes that must be updated before newer formats can be used."""
+    unused: NamedNodes = ()
+    """Fields are sent by position, so this one keeps the place of a field that the previous release still sends."""
     away: Away = ()
     """The offline nodes whose copies of this computer's blocks still count; at most the 1,024 offline longest."""
     repair_size: Count = 0
@@ -192,6 +192,8 @@ class StatusReply(Message, frozen=True, array_like=True):
     """Why the hosts that are online are no quorum; empty if they are one, or if the node requires none."""
     exempt_hosts: NamedNodes = ()
     """The owner's hosts that require no quorum although another host does, among this host and those connected."""
+    outdated: NamedNodes = ()
+    """The nodes that are refused until their capsa is upgraded."""
 
 
 class DescribeStanding(Message, frozen=True, array_like=True):
@@ -355,7 +357,7 @@ class BalanceReply(Message, frozen=True, array_like=True):
 
     code = 172
     owners: Annotated[tuple[BalanceLine, ...], Meta(max_length=1024)]
-    own: BalanceLine | None = None
+    own: BalanceLine
 
 
 class MaintenanceStatus(Message, frozen=True, array_like=True):

@@ -10,18 +10,13 @@ from capsa.core.messages import Claims16, Count, Indexes, Message, Text
 
 
 class DescribeTargetBin(Message, frozen=True, array_like=True):
-    """Ask what emptying a backup target's bin (trash) would delete, without writing. The reply is `TargetBin`.
-
-    A node that knows this message also knows `Task.EMPTY` and `Task.DROP_UNLISTED`.
-    """
+    """Ask what emptying a backup target's bin (trash) would delete, without writing. The reply is `TargetBin`."""
 
     code = 320
     id: Text
     """The target's id."""
     after: Annotated[bytes, Meta(max_length=16)] = b""
     """The pagination cursor: the field `last` of the previous reply."""
-    is_probe: bool = False
-    """Whether to ask only if the node knows this message. Then the target is not read, and the reply is empty."""
 
 
 class TargetBin(Message, frozen=True, array_like=True):

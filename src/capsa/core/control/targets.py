@@ -370,20 +370,6 @@ class ReleaseOnTarget(Message, frozen=True, array_like=True):
     release: Blob
 
 
-class ListTargetKinds(Message, frozen=True, array_like=True):
-    """Ask which kinds of targets the node can use. The reply is `TargetKinds`.
-
-    A node that does not know this message takes every location for a folder, unless it begins with `s3://`.
-    """
-
-    code = 350
-
-
-class TargetKinds(Message, frozen=True, array_like=True):
-    code = 351
-    names: Annotated[tuple[Text, ...], Meta(max_length=64)]
-
-
 class DescribeWaits(Message, frozen=True, array_like=True):
     """Ask why the node may be slow to answer other requests. The reply is `Waits`."""
 
@@ -410,10 +396,7 @@ class SeenCorrections(Struct, frozen=True, array_like=True):
 
 
 class AcknowledgeCorrections(Message, frozen=True, array_like=True):
-    """End the warnings about the bad sectors that parity has corrected so far. The reply is `Done`.
-
-    A node that knows this message also knows `AddTarget.parity`, so a message without `counts` tests for that field.
-    """
+    """End the warnings about the bad sectors that parity has corrected so far. The reply is `Done`."""
 
     code = 340
     counts: Annotated[tuple[SeenCorrections, ...], Meta(max_length=TARGETS_MAX)] = ()

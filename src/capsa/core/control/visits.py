@@ -22,6 +22,8 @@ class Presence(Message, frozen=True, array_like=True):
     code = 271
     online: Ids = ()
     offline: Annotated[tuple[NamedNode, ...], Meta(max_length=LIST_MAX)] = ()
+    outdated: Annotated[tuple[NamedNode, ...], Meta(max_length=LIST_MAX)] = ()
+    """The offline nodes that are refused until their capsa is upgraded."""
 
 
 class ListPartsAt(Message, frozen=True, array_like=True):

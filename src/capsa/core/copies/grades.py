@@ -358,7 +358,7 @@ class GradeSummary(Message, frozen=True, array_like=True):
     acknowledged: Ids = ()
     """The digests that identify the lost catalogs whose warning the owner has dismissed on this computer."""
     coverage: TargetCoverage | None = None
-    """What the targets have; None from a node of capsa 0.4.0 or earlier. Read it through `targets`."""
+    """What the targets have; None if that is not known. Read it through `targets`."""
     watched_short: Annotated[tuple[ShortLine, ...], Meta(max_length=SHORT_LINES_MAX)] = ()
     """The claims of the owner's other computers that lack copies; none if the summary was asked for `at_once`."""
     awaits_writer: bool = False
@@ -473,7 +473,7 @@ class GradeClaims(Message, frozen=True, array_like=True):
 
 
 class Grades(Message, frozen=True, array_like=True):
-    """The replication grade of each requested claim. Nodes of capsa 0.3.0 leave out the details."""
+    """The replication grade of each requested claim."""
 
     code = 253
     grades: Annotated[tuple[Grade, ...], Meta(max_length=LIST_MAX)]

@@ -273,10 +273,7 @@ class Gossip[R: Members]:
         ]
 
     def compare(self) -> Sync:
-        """Return a message with hashes of this node's gossip state, by which a peer cheaply detects differences.
-
-        Older nodes that do not know these hashes treat it as an offer of one very small shard.
-        """
+        """Return a message with hashes of this node's gossip state, by which a peer cheaply detects differences."""
         self._turn += 1
         return replace(self._marks(self._turn % _SHARDS_MAX, _SHARDS_MAX), sums=self._listing().sums)
 
@@ -308,7 +305,7 @@ class Gossip[R: Members]:
             statements=room.fill(self._rotated(statements)),
             records=room.fill(self._rotated([record.signed for record in records if not record.grown])),
             heads=room.fill(self._rotated([head.signed for head in heads if not head.grown])),
-            others=room.fill(self._rotated(others)) if sync.others is not None else (),
+            others=room.fill(self._rotated(others)),
         )
 
     def _marks(self, shard: int, shards: int) -> Sync:

@@ -21,6 +21,7 @@ from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.core.text.times import WEEKDAYS, moment, tell_date, tell_since
+from capsa.core.text.upgrades import UPGRADE_HINT
 
 _NAMED_MAX: Final = 3
 _PLURALS: Final = {"is": "are", "has": "have"}
@@ -281,6 +282,8 @@ class _Describer:
         silent, sentence = self._judgment.nodes, f"{self._tell_silence() or 'No other computer answers.'} {consequence}"
         if self._judgment.safety is Safety.WORKING:
             return Wording(sentence)
+        if self._awaits_upgrade():
+            return Wording(sentence, UPGRADE_HINT)
         silent = tuple(line for line in silent if line.owner not in self._facts.irrevocable)
         if not silent and self._judgment.nodes:
             return Wording(sentence, "Have the computers switched on.")
@@ -328,10 +331,16 @@ class _Describer:
             return (
                 f"{computers} {'is away' if len(silent) == 1 else 'are away, the first'} until {tell_date(back, now)}."
             )
-        if not (seen := [line.seen_seconds_ago for line in silent if line.seen_seconds_ago >= 0]):
+        seen = [line.seen_seconds_ago for line in silent if line.seen_seconds_ago >= 0]
+        if not seen or self._awaits_upgrade():
             return f"{computers} {'does' if len(silent) == 1 else 'do'} not answer."
         since = tell_since(now, now - timedelta(seconds=min(seen)))
         return f"{computers} {'has' if len(silent) == 1 else 'have'} been off since {since}."
+
+    def _awaits_upgrade(self) -> bool:
+        """Whether one of the silent computers is refused for its old capsa, and so is neither off nor lost."""
+        outdated = {one.node for one in self._facts.status.outdated}
+        return any(line.node in outdated for line in self._judgment.nodes)
 
     def _name_computers(self, nodes: Sequence[PeerLine]) -> str:
         """Return `Ben's computer and your computer laptop`, for the beginning of a sentence."""

@@ -243,7 +243,6 @@ def check_targets(lines: Sequence[TargetLine], now: datetime, days: int, *, has_
 
 
 def _refuses_writes(line: TargetLine) -> bool:
-    # A node of an earlier release records no refusals.
     return bool(line.observed.refusal) or is_out_of_space(line.name, line.failure)
 
 

@@ -1,13 +1,13 @@
-"""Which newer formats each node can read, so that nodes write only what the others understand.
+"""The feature flags that a node announces: in its hello, and in a statement for the nodes that are offline.
 
-A node says this in its hello, and in a statement for nodes that are away. A newer form may be written once every node
-that must read it can; until then, forms are used that all know.
+A node works beside the previous release, and beside no older one. It therefore refuses a member whose hello lacks a
+flag of that release, and no other code has to ask what a peer supports.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from capsa.core.ids import NodeId
@@ -15,32 +15,31 @@ from capsa.core.members.statements import KIND_FEATURES, Features, digest, read_
 from capsa.core.signatures import Signed
 from capsa.errors import FormatError
 
-GROWTH: Final = "growth"
-"""The feature flag of nodes that ignore unknown fields, and forward unknown signed values unchanged."""
+LARGE_RECORDS: Final = "large-records"
+"""The feature flag of nodes that accept wire records and frames of a megabyte (`capsa.core.wire.records`)."""
 
-SUCCESSION: Final = "succession"
-"""The feature flag of nodes that accept a change of the network's leader (`capsa.core.members.succession`)."""
+FEATURES: Final = ("growth", "succession", "secrets", "packs")
+"""The flags of stored formats, which a node also publishes in a statement. The previous release looks for them."""
 
-SECRETS: Final = "secrets"
-"""The feature flag of nodes that support rotating the network's secret (`capsa.core.members.secrets`)."""
+OLDEST_SUPPORTED_RELEASE: Final = "0.6.0"
+_FLAGS_OF_OLDEST_SUPPORTED_RELEASE: Final = (
+    *FEATURES,
+    "repair",
+    "sums",
+    "retention",
+    "relayed",
+    "dial-back",
+    "probes",
+    "publications",
+    LARGE_RECORDS,
+    "disk-checks",
+    "quorum",
+    "claim-blocks",
+)
+"""The flags that every node of that release announces. A new flag must not be added here."""
 
-PACKS: Final = "packs"
-"""The feature flag of nodes that read packed files (`capsa.core.files.packs`) and compact catalog pages."""
-
-FEATURES: Final = (GROWTH, SUCCESSION, SECRETS, PACKS)
-"""All newer formats that this version can read."""
-
-REPAIR: Final = "repair"
-"""The feature flag of nodes that make missing copies of blocks while the owner's node is gone."""
-
-SUMS: Final = "sums"
-"""The feature flag of nodes that report checksums of the blocks they store (`capsa.core.copies.inventories`)."""
-
-RETENTION: Final = "retention"
-"""The feature flag of nodes that still accept, and answer audits of, removed data under retention (object lock)."""
-
-RELAYED: Final = "relayed"
-"""The feature flag of nodes that accept connections through a relay (`capsa.core.peers.relays`)."""
+ABILITIES: Final = _FLAGS_OF_OLDEST_SUPPORTED_RELEASE
+"""The flags that every node of this release announces. The previous release asks for each of them."""
 
 RELAY: Final = "relay"
 """The feature flag of nodes that relay connections. It is not in `ABILITIES`, because the operator decides."""
@@ -48,47 +47,15 @@ RELAY: Final = "relay"
 METERED: Final = "metered"
 """The feature flag of nodes that store in a bucket and pay for each read. Audits ask them for few proofs."""
 
-DIAL_BACK: Final = "dial-back"
-"""The feature flag of nodes that dial a peer back to test whether it is reachable (`capsa.net.dial_back`)."""
-
-PROBES: Final = "probes"
-"""The feature flag of nodes that take part in failure detection by probing (`capsa.core.peers.rumours`)."""
-
-PUBLICATIONS: Final = "publications"
-"""The feature flag of nodes that store and forward members' publications (`capsa.core.publications`)."""
-
-LARGE_RECORDS: Final = "large-records"
-"""The feature flag of nodes that accept wire records and frames of a megabyte (`capsa.core.wire.records`)."""
-
-DISK_CHECKS: Final = "disk-checks"
-"""The feature flag of nodes that test their disk on request, and accept gossip while it hangs (`Notice`)."""
-
-QUORUM: Final = "quorum"
-"""The feature flag of nodes that exchange catalog heads for a quorum (`capsa.core.gossip.quorum`)."""
-
-CLAIM_BLOCKS: Final = "claim-blocks"
-"""The feature flag of nodes that accept blocks in the payload of a `Claim`."""
-
 NEEDS_QUORUM: Final = "needs-quorum"
 """The feature flag of nodes with the setting `consistency = "quorum"`. It is not in `ABILITIES`."""
 
-ABILITIES: Final = (
-    *FEATURES,
-    REPAIR,
-    SUMS,
-    RETENTION,
-    RELAYED,
-    DIAL_BACK,
-    PROBES,
-    PUBLICATIONS,
-    LARGE_RECORDS,
-    DISK_CHECKS,
-    QUORUM,
-    CLAIM_BLOCKS,
-)
-"""The feature flags that every node of this release announces in its handshake."""
-
 _BIN: Final = "bin-days="
+
+
+def is_supported(flags: Collection[str]) -> bool:
+    """Whether a node with these flags in its hello runs a release beside which this one works."""
+    return all(flag in flags for flag in _FLAGS_OF_OLDEST_SUPPORTED_RELEASE)
 
 
 def bin_feature(days: int) -> str:
@@ -110,11 +77,6 @@ def latest_features(statements: Iterable[Signed]) -> dict[NodeId, Features]:
             node, said = NodeId(signed.signer), (body.created, digest(signed), body)
             last[node] = max(last.get(node, said), said, key=lambda each: each[:2])
     return {node: body for node, (_, _, body) in last.items()}
-
-
-def nodes_without(feature: str, readers: Iterable[NodeId], can: Mapping[NodeId, Collection[str]]) -> list[NodeId]:
-    """Return the readers that are not known to support a feature. If there are none, the feature may be used."""
-    return sorted(node for node in set(readers) if feature not in can.get(node, ()))
 
 
 def _read(signed: Signed) -> Features | None:

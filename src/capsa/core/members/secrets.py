@@ -57,7 +57,7 @@ class SecretChange(msgspec.Struct, frozen=True, array_like=True):
     The node could otherwise pass the secret on to a revoked device.
     """
     final: bool = False
-    """Whether older secrets are refused for ordinary sessions from now on, even with outdated nodes.
+    """Whether nodes of the previous release must refuse the nodes that cannot take a new secret, as this one does.
 
     Such a statement repeats the commitment of the newest secret.
     """
@@ -222,12 +222,10 @@ class SecretChanged(Message, frozen=True, array_like=True):
     secret: Id
     taken: Count
     """The number of other nodes that have just accepted the secret."""
-    outdated: Annotated[tuple[NamedNode, ...], Meta(max_length=LIST_MAX)]
-    """The nodes whose capsa is too old to accept a new secret."""
-    number: Count
-    """The number of the last change of the secret; 0 if it was never changed."""
-    final: bool
-    """Whether the older secrets are no longer accepted for ordinary sessions."""
+    outdated: Annotated[tuple[NamedNode, ...], Meta(max_length=LIST_MAX)] = ()
+    number: Count = 0
+    final: bool = False
+    """The last three fields are unused, but a command of the previous release requires them."""
 
     def __repr__(self) -> str:
         return f"SecretChanged(taken={self.taken})"

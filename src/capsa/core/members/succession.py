@@ -144,13 +144,8 @@ def objection(
     *,
     witness: OwnerId,
     members: Collection[OwnerId],
-    outdated: Collection[NodeId],
 ) -> str:
-    """Return why a witness's node refuses to confirm a change of the network's leader; empty if it confirms it.
-
-    `outdated` are the nodes, apart from the leader's, whose capsa is too old to know takeovers. They would go on
-    following the former leader.
-    """
+    """Return why a witness's node refuses to confirm a change of the network's leader; empty if it confirms it."""
     naming = succession.naming
     if naming is None or takeover.body.naming != naming.digest or takeover.signer != naming.body.follower:
         return "the leader's newest choice is another"
@@ -158,7 +153,7 @@ def objection(
         return "the follower is not a member"
     if witness not in witnesses_of(naming.body, succession.leader):
         return "this node's owner is no witness"
-    return "some nodes run an older capsa" if outdated else ""
+    return ""
 
 
 def _age(statement: SignedBody[Naming] | SignedBody[Takeover]) -> _Age:

@@ -14,7 +14,10 @@ PEERS_MAX: Final = 256
 """The maximum number of other peers that one peer is connected to."""
 
 NEW_ADDRESSES: Final = "new-addresses"
-"""The feature flag of peers that do not take a changed record with the same `boot` for a restart."""
+"""The feature flag of peers that do not take a changed record with the same `boot` for a restart.
+
+The previous release tells its new addresses only to such peers.
+"""
 
 SignedRecord: TypeAlias = Annotated[bytes, Meta(max_length=RECORD_SIZE_MAX)]
 StreamId: TypeAlias = Annotated[bytes, Meta(max_length=16)]

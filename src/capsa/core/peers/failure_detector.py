@@ -103,8 +103,7 @@ class _Node(Struct):
     """Whether the node said that it was stopping, and has not been heard from since."""
     known: bool = False
     pinged_at: float = field(default=float("-inf"))
-    able: bool = False
-    """Whether the node has announced that it supports SWIM probing."""
+    may_be_probed: bool = False
 
 
 class Isolation:
@@ -230,20 +229,17 @@ class FailureDetector:
         entry.state = NodeState.ALIVE
         self._swim.heard(node, now)
         self._isolation.heard(node, now)
-        if self.probing and entry.able:
+        if self.probing and entry.may_be_probed:
             self._probe(node, entry, now)
 
-    def able(self, node: NodeId, *, able: bool = True) -> None:
-        """Record whether a node supports SWIM probing. A node that does not is always pinged directly."""
+    def allow_probing(self, node: NodeId) -> None:
+        """Let a large network check a node with SWIM probes. Until then, the node is always pinged directly."""
         entry = self._entries.get(node)
         if entry is None:
             return
-        entry.able = able
-        if able and self.probing and entry.state is NodeState.ALIVE and entry.heard_at is not None:
+        entry.may_be_probed = True
+        if self.probing and entry.state is NodeState.ALIVE and entry.heard_at is not None:
             self._probe(node, entry, entry.heard_at)
-        elif not able and node in self._swim:
-            self._swim.remove(node)
-            self._silent[node] = entry
 
     def lost(self, node: NodeId, now: float) -> None:
         """Record that the session with a node has broken, so that the node is pinged at the next tick.
@@ -456,7 +452,7 @@ class FailureDetector:
             return
         self.probing = probing
         for node, entry in self._entries.items():
-            if probing and entry.able and entry.state is NodeState.ALIVE:
+            if probing and entry.may_be_probed and entry.state is NodeState.ALIVE:
                 self._probe(node, entry, now)
             elif not probing and node in self._swim:
                 if entry.state is NodeState.ALIVE:

@@ -16,8 +16,6 @@ from capsa.errors import NotFoundError, UsageError
 _LATEST: Final = ("latest", "newest", "now")
 OUTSIDE_BACKUP: Final = "outside-backup"
 """The name of the snapshot in which a recovery keeps the files that the last complete backup does not have."""
-_RENAMED: Final = {"interrupted": OUTSIDE_BACKUP}
-"""The names that earlier releases gave to snapshots, which scripts may still ask for."""
 ID_SHOWN: Final = 8
 """The number of characters of a snapshot's id that are shown, and that are enough to select it."""
 _DAY: Final = 86400
@@ -89,7 +87,7 @@ def select_snapshots[S: SnapshotLike](
     name = " ".join(text.split())
     # A word such as `latest` means the newest snapshot, even if an older one has that name.
     latest = means_latest(name)
-    names = text, name, _RENAMED.get(name)
+    names = text, name
     _check_one(text, list({one.id: one for one in with_id(name, snapshots)}.values()), zone)
     named = with_id(name, snapshots) or [one for one in snapshots if name and not latest and one.name in names]
     until = None if named or latest else parse_moment(text, now, zone)
@@ -130,7 +128,7 @@ def find_exactly[S: SnapshotLike](text: str, snapshots: Sequence[S], now: float,
 
     Raises `NotFoundError` if there is none, `UsageError` if there are several.
     """
-    names = text, " ".join(text.split()), _RENAMED.get(text)
+    names = text, " ".join(text.split())
     found = with_id(text, snapshots) or [one for one in snapshots if one.name and one.name in names]
     if not found and (period := parse_period(text, now, zone)) is not None:
         if not period.precision_s:

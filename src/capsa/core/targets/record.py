@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
-from msgspec.structs import astuple, replace
+from msgspec.structs import replace
 
 from capsa.advice import Advice, advise
 from capsa.core.backup.records import SETTLED_MAX, Mark, mark_of
@@ -81,8 +81,6 @@ class TargetsRecord(Struct, frozen=True, array_like=True):
         """Decode and validate a stored list of targets, allowing unknown kinds. Raises `FormatError`."""
         record = decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
         further = decode(_ExtendedRecord, content, size_max=INLINE_SIZE_MAX, grows=True, grown=True).further_targets
-        if any(one.kind not in ORIGINAL_KINDS for one in record.targets):
-            record = MixedRecord(*astuple(record))
         record = replace(record, targets=in_recorded_order((*record.targets, *further)))
         if len(record.targets) > TARGETS_MAX:
             raise FormatError("A stored list of targets is too long.")
@@ -98,13 +96,6 @@ class TargetsRecord(Struct, frozen=True, array_like=True):
         if not (further := tuple(one for one in self.targets if one.kind not in ORIGINAL_KINDS)):
             return encode(self)
         return encode(_ExtendedRecord(self.version, self.device, self.written, original, self.forgotten, further))
-
-
-class MixedRecord(TargetsRecord, frozen=True, array_like=True):
-    """A record that was stored with all kinds of targets in one list, so that release 0.4.0 rejects it.
-
-    An older command line writes that form if a newer node tells it of a remote target. Encoding it again fixes it.
-    """
 
 
 class _ExtendedRecord(TargetsRecord, frozen=True, array_like=True):

@@ -14,7 +14,7 @@ from typing import Any, Final, NoReturn
 
 from capsa.errors import UsageError
 from capsa.frontends.cli.argument_order import known_options, reorder_arguments, subcommands
-from capsa.frontends.cli.commands import FORMER_NAMES, OPTION_POINTERS, POINTERS, SUMMARIES, USUAL_OPTIONS
+from capsa.frontends.cli.commands import OPTION_POINTERS, POINTERS, SUMMARIES, USUAL_OPTIONS
 from capsa.frontends.cli.loader import load
 from capsa.frontends.cli.options import SingleValue, add_common
 
@@ -146,7 +146,7 @@ def _is_unknown(word: str, known: Container[str]) -> bool:
 
 def _parser_and_arguments(argv: Sequence[str]) -> tuple[Parser, Sequence[str]]:
     """Return a parser for the command that the arguments name, if any, and the arguments reordered for argparse."""
-    for word in dict.fromkeys(word for word in argv if word in SUMMARIES or word in FORMER_NAMES):
+    for word in dict.fromkeys(word for word in argv if word in SUMMARIES):
         parser = make_parser(word)
         if (words := reorder_arguments(parser, argv)) is not None:
             return parser, words
@@ -220,21 +220,19 @@ def make_parser(name: str | None = None) -> Parser:
     add_common(parser, home=None, json=False, quiet=False)
     children = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_CommandParser)
     if name is not None:
-        command = FORMER_NAMES.get(name, name)
-        child = children.add_parser(name, prog=f"capsa {command}", allow_abbrev=False)
-        child.set_defaults(command=command)
-        load(command).add_options(child)
+        child = children.add_parser(name, prog=f"capsa {name}", allow_abbrev=False)
+        load(name).add_options(child)
         # The subcommand gets no defaults, because they would overwrite options that were given before its name.
         add_common(child, home=argparse.SUPPRESS, json=argparse.SUPPRESS, quiet=argparse.SUPPRESS)
     return parser
 
 
 def _command_word(argv: Sequence[str]) -> str | None:
-    """Return the command's name: the first argument that is not an option or its value. Aliases are resolved."""
+    """Return the command's name: the first argument that is not an option or its value."""
     words = iter(argv)
     for word in words:
         if word == _HOME:
             next(words, None)
         elif not word.startswith("-"):
-            return FORMER_NAMES.get(word, word)
+            return word
     return None

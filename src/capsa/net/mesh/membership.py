@@ -356,7 +356,7 @@ class Membership(TaskOwner):
         elif (current := self.pool.current(node)) is None:
             # A member is redialled directly, so that it waits neither for a backoff nor for the dials of dead peers.
             self._start_dial(member.record)
-        elif member.told != self._record and current.hello is not None and NEW_ADDRESSES in current.hello.features:
+        elif member.told != self._record:
             member.told = self._own_record()
             self.spawn(self._tell_addresses(member, current, member.told))
 

@@ -18,6 +18,7 @@ from capsa.core.batches import BlockBatch, batched, unpack
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Find, Found, Get, GetSeveral, Got, GotSeveral
 from capsa.core.text.quantities import join
+from capsa.core.text.upgrades import advise_on_outdated
 from capsa.core.wire.frames import SHORT_SIZE_MAX
 from capsa.errors import (
     CapsaError,
@@ -76,6 +77,7 @@ class Fetcher(Component):
         self._store: BlockStore = context.storage.store
         self._members = peers.members
         self._links = peers.links
+        self._outdated = peers.outdated
         self._placement = placement
         self._transfers = transfers
         self._rates = DownloadRates()
@@ -287,7 +289,7 @@ class Fetcher(Component):
             raise UnreachableError(
                 f"No node that answers has a block that is needed; {silent} of the network's nodes could not be asked: "
                 f"{named}.",
-                "Try again when more nodes are running.",
+                advise_on_outdated(self._outdated.named()) or "Try again when more nodes are running.",
             )
         raise NotFoundError(
             "No node of the network has a block that is needed.",

@@ -120,7 +120,7 @@ class BlockSender(Component):
         They still sign receipts for blocks that they already have.
         """
         self._without_page_room = BackoffList(_REFUSED_SECONDS)
-        """Nodes that recently refused even catalog pages, which all but older releases accept beyond their limits."""
+        """Nodes that recently refused even catalog pages, because even their allowance for those is used up."""
         self._own_forwarding: defaultdict[NodeId, RequestLimiter] = defaultdict(_forwarding_limiter)
         self._others_forwarding: defaultdict[NodeId, RequestLimiter] = defaultdict(_forwarding_limiter)
 

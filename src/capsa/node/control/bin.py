@@ -81,7 +81,7 @@ class BinHandlers(Component):
     """Handles the control requests that inspect the bin (trash) and restore data from it."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper | None
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper
     ) -> None:
         super().__init__(context)
         self._targets = targets
@@ -136,7 +136,7 @@ class BinHandlers(Component):
         told = dict(zip(nodes, answers, strict=True))
         if any(one.first for node, one in told.items() if owner_of(node) != self._config.owner):
             told = {node: one for node, one in told.items() if node == me or owner_of(node) != self._config.owner}
-        on_targets = await self._targets.complete_heads(message.before) if self._targets and not message.nodes else ()
+        on_targets = await self._targets.complete_heads(message.before) if not message.nodes else ()
         devices = by_device([*on_targets, *(head for one in told.values() for head in one.heads)])
         if not devices and me in told and (failure := told[me].failure):
             raise _unreadable_history(failure)
@@ -163,7 +163,7 @@ class BinHandlers(Component):
             thinned += infer_thinned(old, (head for one in answers for head in one.heads), interval)
         needed = find_needed(thinned, old, before)
         needed += find_missed(((one.heads, one.missed) for one in told.values()), old, before)
-        if needed and on_targets and self._targets:
+        if needed and on_targets:
             # A target keeps its last complete update, whose time a recovery suggests, even if the nodes thin it out.
             earlier = await self._targets.complete_heads(before - _UPDATE_SECONDS)
             exact = {head.device for head in on_targets if head not in earlier}
@@ -189,7 +189,7 @@ class BinHandlers(Component):
         if any(some != devices for some in known.values()):
             return ExpiredHeadsChecked(False), ()
         kept = [True] if devices and devices <= known.keys() else []
-        if self._targets and not message.nodes:
+        if not message.nodes:
             kept += await self._targets.check_history_reaches(message.before, message.ripe)
         return ExpiredHeadsChecked(bool(kept) and all(kept)), ()
 

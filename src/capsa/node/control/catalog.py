@@ -77,10 +77,10 @@ class CatalogHandlers(Component):
     """Handles the control requests that read or publish catalog heads."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper | None
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper
     ) -> None:
         super().__init__(context)
-        self._writes = targets.writes if targets else None
+        self._writes = targets.writes
         self._members = peers.members
         self._gossiper = peers.gossiper
         self._quorum = peers.quorum
@@ -106,7 +106,6 @@ class CatalogHandlers(Component):
             ChangeChain: self._change_chain,
             h.SyncWithMembers: self._hear_all,
             h.FetchRemoteHeads: self._hear_elsewhere,
-            h.FallBack: self._fall_back,
             h.Gather: self._gather,
             h.FindReleased: self._find_released,
             h.DescribeDevice: self._tell_device,
@@ -272,8 +271,6 @@ class CatalogHandlers(Component):
 
     async def _offer_to_targets(self, head: Head, request: c.PublishHead) -> None:
         """Write a new catalog head and its data to an independent target, and only then commit the head locally."""
-        if self._writes is None:
-            raise RefusedError("This node uses no targets.")
         await self._offers.begin(request)
         self._offers.to_targets = request
         try:
@@ -291,7 +288,7 @@ class CatalogHandlers(Component):
                 self._offers.to_targets = None
 
     async def _hold_on_target(self, session: Session, message: HoldOnTarget, payload: memoryview) -> Answer:
-        if self._writes is None or self._members.others():
+        if self._members.others():
             return HeldOnTarget(is_held=False), ()
         try:
             if message.update:
@@ -357,9 +354,6 @@ class CatalogHandlers(Component):
         heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
         silent = name_nodes(self._members, set(self._members.others()) - answered)
         return h.RemoteHeads(len(answered), silent, tuple(head.signed for head in heads), last), ()
-
-    async def _fall_back(self, session: Session, message: h.FallBack, payload: memoryview) -> Answer:
-        return c.Done(), ()
 
     async def _gather(self, session: Session, message: h.Gather, payload: memoryview) -> Answer:
         missing, lost = await self._fetcher.gather([BlockId(block) for block in message.ids])

@@ -53,7 +53,7 @@ class GradeHandlers(Component):
         replication: ReplicationStack,
         maintenance: Maintenance,
         catalog: CatalogHandlers,
-        targets: TargetKeeper | None,
+        targets: TargetKeeper,
     ) -> None:
         super().__init__(context)
         self._copies = self._state.copies
@@ -121,7 +121,7 @@ class GradeHandlers(Component):
             counted = {claim: one for claim, one in counted.items() if not one.status.under_replicated}
         found = [counted.get(claim, WatchedCopies()) for claim in message.claims]
         statuses = [one.status for one in found]
-        safe = await self._targets.locations.find_safe(message.claims, statuses) if self._targets else ()
+        safe = await self._targets.locations.find_safe(message.claims, statuses)
         return CopiesReply(
             durable=tuple(one.status.durable for one in found),
             wanted=tuple(one.status.wanted for one in found),
@@ -151,7 +151,7 @@ class GradeHandlers(Component):
             grades = {grade for grade in grades if grade >= Grade.UNKNOWN}
         # The contents of targets affect the worst grade only if targets are used instead of members. So they belong to
         # the fingerprint of the faults in that case, and otherwise to the fingerprint of further knowledge.
-        locations = [version] if self._targets and (version := self._targets.locations.version()) else []
+        locations = [version] if (version := self._targets.locations.version()) else []
         as_faults, as_knowledge = (locations, []) if coverage.replace_members else ([], locations)
         parts, members = 0, len(self._members.others())
         # A disk failure is ignored here, because `capsa status` reports it.
@@ -217,7 +217,7 @@ class GradeHandlers(Component):
 
     async def _find_coverage(self, wants_copies: bool) -> tuple[g.TargetCoverage, bool]:
         """Return how well the targets cover the data, and whether every claim is on a target on a separate disk."""
-        if self._targets is None or not self._targets.registry.records:
+        if not self._targets.registry.records:
             return g.TargetCoverage(), False
         locations = self._targets.locations
         lacking = await locations.find_lacking()
@@ -283,7 +283,7 @@ class GradeHandlers(Component):
             details = [
                 replace(one, grade=better.get(claim, one.grade)) for claim, one in zip(claims, details, strict=True)
             ]
-        if self._targets is not None and self._targets.registry.records:
+        if self._targets.registry.records:
             having, target_rule = await self._targets.locations.find_targets(claims), self._targets.locations.rule()
             # Most claims of a request are replicated alike.
             with_targets = cache(partial(grade_with_targets, rule=target_rule))

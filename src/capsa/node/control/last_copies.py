@@ -82,8 +82,8 @@ class LastCopyHandlers(Component):
     async def _parts_at(self, node: NodeId, owner: bytes = b"", after: bytes = b"") -> AsyncIterator[ClaimPart]:
         """Yield the readable signed block lists (claim parts) on a node, which tell what data it may hold.
 
-        A remote node lists them in the order of their digests, from the cursor `after`. It lists only those of `owner`,
-        unless its capsa is too old for that. For the local node, both filters are ignored.
+        A remote node lists them in the order of their digests, from the cursor `after`. It lists only those of `owner`.
+        For the local node, both filters are ignored.
         """
         if node == self._config.node:
             for digest in await self._store.parts():

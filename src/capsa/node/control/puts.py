@@ -37,7 +37,7 @@ class PutHandlers(Component):
         peers: PeerStack,
         replication: ReplicationStack,
         maintenance: Maintenance,
-        targets: TargetKeeper | None,
+        targets: TargetKeeper,
     ) -> None:
         super().__init__(context)
         self._targets = targets
@@ -84,9 +84,9 @@ class PutHandlers(Component):
     async def _offer(self, session: Session, message: c.Offer, payload: memoryview) -> Answer:
         self._active.add(session, [message.claim])
         kept = set(await self._store.claimed([BlockId(block) for block in message.ids]))
-        if self._targets is not None and not message.may_borrow:
+        if not message.may_borrow:
             kept -= await self._targets.borrowed.find(sorted(kept))
-        if self._targets is not None and message.route is c.Route.TARGETS:
+        if message.route is c.Route.TARGETS:
             kept |= self._targets.stream.unsettled.intersection(message.ids)
         wanted = tuple(index for index, block in enumerate(message.ids) if block not in kept)
         return c.Wanted(wanted, self._batch_length() if wanted else BATCH_MAX), ()
@@ -110,10 +110,10 @@ class PutHandlers(Component):
                 keep = partial(self._arrivals.keep, claim, copies, blocks, fresh, record=message.record)
                 await self._overflow.making_room(keep)
             except NoSpaceError:
-                if message.route is not c.Route.TARGETS or not (self._targets and self._targets.replace_holders):
+                if message.route is not c.Route.TARGETS or not self._targets.replace_holders:
                     raise
                 await self._keep_on_full_disk(claim, blocks)
-        if self._targets is not None and message.route is c.Route.HOME_AND_TARGETS:
+        if message.route is c.Route.HOME_AND_TARGETS:
             await self._targets.stream.copy(claim, fresh)
         # Nothing is uploaded, so the bandwidth does not limit the batch size.
         if not copies:
@@ -139,7 +139,7 @@ class PutHandlers(Component):
 
     async def _bypass(self, claim: ClaimId, new: BlockBatch, *, is_disk_full: bool = False) -> set[BlockId]:
         """Write new data blocks directly to the targets, skipping the local store, if possible; return their ids."""
-        if self._targets is None or not self._targets.replace_holders:
+        if not self._targets.replace_holders:
             return set()
         # Tree pages always keep a local copy.
         large = [(block, data) for block, data in new if len(data) > self._config.page_size]
@@ -189,8 +189,7 @@ class PutHandlers(Component):
 
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
         part = self._parse_own_part(message.part)
-        if self._targets is not None:
-            await self._targets.stream.settle(part)
+        await self._targets.stream.settle(part)
         missing = await self._store.missing(list(part.sizes))
         if missing and not await self._offloader.complete(part, missing):
             raise ChangedError(f"{len(missing)} blocks of this claim did not reach the node.", "Put the file again.")
@@ -226,8 +225,7 @@ class PutHandlers(Component):
         return part
 
     async def _store_part(self, part: ClaimPart) -> None:
-        if self._targets is not None:
-            await self._targets.borrowed.keep_local_copies(part.ids)
+        await self._targets.borrowed.keep_local_copies(part.ids)
         await self._store.claim(part)
 
     async def _open_puts(self, session: Session, message: c.OpenPuts, payload: memoryview) -> Answer:
@@ -268,7 +266,7 @@ class PutHandlers(Component):
             tuple(self._liveness.away(offline)),
             tuple(index for index, claim in enumerate(claims) if claim in offloaded),
             tuple(await self._on_disk(self._state.copies.block_counts, claims)) if inherits else (),
-            () if lost or self._targets is None else await self._targets.locations.find_safe(claims, found),
+            () if lost else await self._targets.locations.find_safe(claims, found),
         ), ()
 
     async def _end_claims(self, session: Session, message: c.EndClaims, payload: memoryview) -> Answer:

@@ -7,6 +7,7 @@ from weakref import WeakSet
 
 from capsa.advice import advise
 from capsa.core.control import commands as c
+from capsa.core.control.adjustments import DescribeRouter, RouterReport
 from capsa.core.control.catalog import FetchRemoteBlock
 from capsa.core.control.changes import CHANGING, needs_valid_settings
 from capsa.core.control.status import DescribeStanding, Standing
@@ -18,6 +19,7 @@ from capsa.core.control.visits import FetchOnline
 from capsa.core.ids import BlockId
 from capsa.core.messages import Got, Message
 from capsa.core.peers.failure_detector import NodeState
+from capsa.core.peers.port_mapping import WORDS, Outcome
 from capsa.errors import DiskError, NotFoundError, RefusedError, UnknownKindError, UnreachableError, UsageError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -90,7 +92,7 @@ class CommandHandlers(Component):
         peers: PeerStack,
         replication: ReplicationStack,
         maintenance: Maintenance,
-        targets: TargetKeeper | None,
+        targets: TargetKeeper,
         shutdown: Shutdown,
         upload: RateLimit | None,
         disk_watch: DiskWatch,
@@ -108,7 +110,7 @@ class CommandHandlers(Component):
         self._puts = PutHandlers(context, peers, replication, maintenance, targets)
         self._departure = DepartureHandlers(context, peers, replication)
         self._transfers = replication.transfers
-        self._targets = targets and TargetHandlers(context, targets)
+        self._targets = TargetHandlers(context, targets)
         self._handlers: Handlers = {
             c.Greet: self._greet,
             c.End: self._end,
@@ -127,17 +129,17 @@ class CommandHandlers(Component):
             **KeyringHandlers(context).handlers,
             **LastCopyHandlers(context, peers, replication).handlers,
             **MemberHandlers(context, peers, replication.auditor).handlers,
-            **PackHandlers(context, peers).handlers,
+            **PackHandlers(context).handlers,
             **GradeHandlers(context, peers, replication, maintenance, self._catalog, targets).handlers,
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
             **Verifier(context, peers, replication, targets).handlers,
             **VisitHandlers(context, peers).handlers,
-            **(self._targets.handlers if self._targets else {}),
-            **(TargetBinHandlers(targets).handlers if targets else {}),
-            **(TargetDrillHandlers(context, targets).handlers if targets else {}),
+            **self._targets.handlers,
+            **TargetBinHandlers(targets).handlers,
+            **TargetDrillHandlers(context, targets).handlers,
             **peers.publications.handlers,
             **peers.quorum.handlers,
-            **(peers.mapper.handlers if peers.mapper else {}),
+            **(peers.mapper.handlers if peers.mapper else {DescribeRouter: self._describe_unused_router}),
             **maintenance.collector.handlers,
             **replication.rebalancer.handlers,
             **replication.offloader.handlers,
@@ -148,9 +150,7 @@ class CommandHandlers(Component):
         """Answer one command; raises a `CapsaError`, which becomes the typed reply."""
         handler = self._handlers.get(type(message))
         if handler is None:
-            raise UnknownKindError(
-                "This node does not know that command.", "Restart the node with this version of capsa."
-            )
+            raise UnknownKindError("This node does not know that request.")
         if self._config.settings_error and needs_valid_settings(message):
             raise UsageError(self._config.settings_error, "Correct the file, and start the program again.")
         if type(message) in CHANGING:
@@ -162,16 +162,14 @@ class CommandHandlers(Component):
                     "Mount it for writing again. The system log shows whether the disk failed.",
                 )
             self.was_asked_to_change = True
-            if self._targets:
-                self._targets.note_writing(session)
+            self._targets.note_writing(session)
         return await handler(session, message, payload)
 
     def closed(self, session: Session) -> None:
         """Release the locks and jobs of a command whose session has ended."""
         self._catalog.head_lock.free(session)
         self._puts.closed(session)
-        if self._targets:
-            self._targets.closed(session)
+        self._targets.closed(session)
 
     async def _greet(self, session: Session, message: c.Greet, payload: memoryview) -> Answer:
         # The gateways greet again every few seconds, also while they finish their requests in a stopping node.
@@ -225,8 +223,12 @@ class CommandHandlers(Component):
             lacks_quorum=self._peers.quorum.find_fault() is not None,
         ), ()
 
+    async def _describe_unused_router(self, session: Session, message: DescribeRouter, payload: memoryview) -> Answer:
+        """Answer for a node that never asks the router, such as a command's temporary node."""
+        return RouterReport((), self._config.public_host, *WORDS[Outcome.OFF]), ()
+
     async def _describe_waits(self, session: Session, message: DescribeWaits, payload: memoryview) -> Answer:
-        targets = self._targets.waits() if self._targets else Waits(False)
+        targets = self._targets.waits()
         is_transferring = targets.is_transferring or self._transfers.has_blocks_under_way(but=self._config.node)
         return Waits(is_transferring, targets.silent), ()
 
@@ -236,7 +238,7 @@ class CommandHandlers(Component):
             try:
                 return Got(), (await self._fetcher.fetch(block, keep=message.keep, size=message.size, among=among),)
             except NotFoundError as error:
-                raise (self._targets.explain_missing(error) if self._targets else error) from None
+                raise self._targets.explain_missing(error) from None
             except (DiskError, UnreachableError) as error:
                 error.advice = OFFLINE_HINT if self._peers.pool.suspension else error.advice
                 raise

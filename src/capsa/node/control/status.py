@@ -12,7 +12,6 @@ from capsa.core.control import status as q
 from capsa.core.copies.grades import ShortLine
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.members.features import FEATURES
 from capsa.core.members.named_nodes import AwayLine
 from capsa.core.messages import LIST_MAX
 from capsa.core.store.owner_limits import is_reached
@@ -99,7 +98,7 @@ class StatusHandlers(Component):
             duplicate=peers.duplicates.found,
             full=await storage.is_full(),
             failure=failure.message[:_FAILURE_SIZE_MAX] if failure else "",
-            outdated=peers.features.without(*FEATURES),
+            outdated=peers.outdated.named(),
             away=self._away(blocks),
             repair_size=sum(repair.left for repair in repairs),
             repair_seconds=max(repair.remaining_s for repair in repairs),

@@ -25,8 +25,6 @@ class TargetBinHandlers:
         self.handlers: Handlers = {DescribeTargetBin: self._describe}
 
     async def _describe(self, session: Session, message: DescribeTargetBin, payload: memoryview) -> Answer:
-        if message.is_probe:
-            return TargetBin("", 0, 0, (), (), b""), ()
         found = self._unfinished.pop(message.id, None)
         if found is None or not message.after:
             connection = self._keeper.connection(message.id)

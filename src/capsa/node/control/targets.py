@@ -19,7 +19,6 @@ from capsa.core.control.commands import Done
 from capsa.core.copies.grades import TARGETS_MAX
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.target_kinds import KINDS
 from capsa.core.targets.layout import FOLDER, ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
 from capsa.core.targets.typed_places import default_name
 from capsa.core.text.advice import DISCONNECTED_HINT, OLDER_COPY_HINT, UNPLUGGED_HINT
@@ -66,7 +65,6 @@ class TargetHandlers(Component):
         """The claims that depend on a target for their only copy, by target id, cached during a paginated listing."""
         self.handlers: Handlers = {
             t.ListTargets: self._list,
-            t.ListTargetKinds: self._list_kinds,
             t.AddTarget: self._add,
             t.WorkOnTarget: self._work,
             t.RelyOnTarget: self._rely,
@@ -109,9 +107,6 @@ class TargetHandlers(Component):
         return t.Targets(
             tuple(await concurrently(self._keeper.describe(one, look=message.look) for one in records))
         ), ()
-
-    async def _list_kinds(self, session: Session, message: t.ListTargetKinds, payload: memoryview) -> Answer:
-        return t.TargetKinds(tuple(kind.name for kind in KINDS)), ()
 
     def waits(self) -> t.Waits:
         """Return whether requests to targets are under way, and which targets are silent."""

@@ -18,7 +18,6 @@ from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.copies.redundancy import CopyStatus, Redundancy, worst
 from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, RepairCopies
 from capsa.errors import CapsaError, DiskError, IntegrityError, NotFoundError, ProtocolError
 from capsa.net.rpc import Answer
@@ -79,7 +78,7 @@ class Verifier(Component):
     """Handles `capsa verify` and `capsa repair`: checks every copy of the given blocks, and triggers repairs."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper | None
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper
     ) -> None:
         super().__init__(context)
         self._targets = targets
@@ -100,7 +99,7 @@ class Verifier(Component):
 
     @property
     def _relies_on_targets(self) -> bool:
-        return self._targets is not None and self._targets.replace_holders
+        return self._targets.replace_holders
 
     async def _repairs(self, session: Session, message: Repairs, payload: memoryview) -> Answer:
         if self._orphaned:
@@ -117,11 +116,10 @@ class Verifier(Component):
             async with asyncio.timeout(_REPAIR_SECONDS), TaskGroup() as group:
                 group.create_task(self._orphans.repair_urgently(self._config.owner))
                 for node in self._liveness.present():
-                    if self._peers.features.can(node, REPAIR):
+                    if self._peers.links.is_in_contact(node):
                         group.create_task(self._ask_to_repair(node))
 
     async def _ask_to_repair(self, node: NodeId) -> None:
-        # The node may run an earlier release, or may have gone offline.
         with suppress_and_log(CapsaError, reason="The command counts the copies again, and reports missing ones."):
             session = await self._peers.links.session(node)
             await session.call(RepairCopies(), timeout=_REPAIR_SECONDS)
@@ -159,7 +157,7 @@ class Verifier(Component):
         await self._search_everywhere(blocks, repair=message.repair)
         if message.repair:
             self._replicator.repair_urgently(lacking)
-        return self._reply(blocks, found.sampled, unreadable, rest), ()
+        return self._reply(blocks, unreadable, rest), ()
 
     def _is_missing_here(self, block: _Block) -> bool:
         """Whether a block should have a local copy, but does not."""
@@ -229,7 +227,7 @@ class Verifier(Component):
         # If there are no other members, only this node can restore a replaced computer's blocks from a target.
         await self._search_everywhere(blocks, repair=message.repair and self._relies_on_targets)
         self._orphaned |= message.repair and any(block.copies.under_replicated for block in blocks)
-        return self._reply(blocks, found.sampled), ()
+        return self._reply(blocks), ()
 
     async def _apply_receipts(self, blocks: Sequence[_Block], claims: Sequence[bytes], offline: set[NodeId]) -> None:
         """Replace the assumed offline holders of blocks with those that the storing computer has reported, if any."""
@@ -280,7 +278,7 @@ class Verifier(Component):
         The command has just updated the targets, which checks them. Only where that has failed are blocks read.
         """
         unchecked, damaged, absent = set[BlockId](), set[BlockId](), self._absent_targets()
-        records = self._targets.registry.records.values() if self._targets else ()
+        records = self._targets.registry.records.values()
         checked = {record.id for record in records if not record.failure} - absent
         for block, targets in places.items():
             try:
@@ -294,14 +292,13 @@ class Verifier(Component):
 
     def _absent_targets(self) -> set[str]:
         """Return the ids of the targets that were not there when the node looked last."""
-        if (keeper := self._targets) is None:
-            return set()
+        keeper = self._targets
         return {one.id for one in keeper.registry.records.values() if not keeper.connection(one.id).is_present}
 
     def _has_older_copy(self) -> bool:
         """Whether a target may be an older copy, so that a newer one may have further blocks."""
         keeper = self._targets
-        return keeper is not None and any(keeper.observations.of(one).is_older_copy for one in keeper.registry.records)
+        return any(keeper.observations.of(one).is_older_copy for one in keeper.registry.records)
 
     async def _is_intact(self, block: BlockId) -> bool:
         """Whether a local block is readable and matches its hash. The store quarantines a corrupt block."""
@@ -344,7 +341,6 @@ class Verifier(Component):
     def _reply(
         self,
         blocks: Sequence[_Block],
-        sampled: set[NodeId],
         unreadable: Sequence[Finding] = (),
         rest: tuple[int, int] = (0, 0),
     ) -> Verified:
@@ -365,7 +361,6 @@ class Verifier(Component):
             index,
             size=sum({block.id: block.size for block in blocks}.values()),
             away=tuple(self._liveness.away({node for block in blocks for node in block.offline})),
-            sampled=tuple(self._liveness.away(sampled)),
         )
 
 

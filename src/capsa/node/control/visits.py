@@ -20,6 +20,7 @@ class VisitHandlers(Component):
         super().__init__(context)
         self._members = peers.members
         self._links = peers.links
+        self._outdated = peers.outdated
         self._prober = peers.gossiper.prober
         self.handlers: Handlers = {
             ListOnlineNodes: self._presence,
@@ -31,7 +32,8 @@ class VisitHandlers(Component):
     async def _presence(self, session: Session, message: ListOnlineNodes, payload: memoryview) -> Answer:
         others = set(self._members.others())
         online = others.intersection(self._links.within_reach())
-        return Presence(tuple(sorted(online)[:LIST_MAX]), name_nodes(self._members, others - online)), ()
+        offline = name_nodes(self._members, others - online)
+        return Presence(tuple(sorted(online)[:LIST_MAX]), offline, self._outdated.named()), ()
 
     async def _outages(self, session: Session, message: ListOutages, payload: memoryview) -> Answer:
         silent = self._prober.fallen_silent(message.milliseconds / 1000)

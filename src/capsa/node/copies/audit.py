@@ -32,6 +32,7 @@ from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import SPARE, Survey
 from capsa.node.peer_stack import PeerStack
+from capsa.node.peers.links import supports
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import HeldBlocks, PartHolding, PendingQuery
 from capsa.runtime import Signal, TaskGroup, wait_at_most
@@ -348,7 +349,8 @@ class Auditor(Component):
         Returns the holder's recorded holdings if it passed, and an empty sequence otherwise.
         """
         known = await self._on_disk(self._copies.parts_of, node)
-        sample = self._sample(known, _SAMPLED_IF_METERED if self._peers.features.can(node, METERED) else _SAMPLED)
+        is_metered = bool(known) and supports(await self._peers.links.session(node), METERED)
+        sample = self._sample(known, _SAMPLED_IF_METERED if is_metered else _SAMPLED)
         lost, missing = await self._prove(node, sample)
         if not lost:
             lost = missing = await self._spot_check_download(node, sample)

@@ -39,7 +39,6 @@ from capsa.core.copies.locations import ClaimSpan
 from capsa.core.copies.redundancy import CopyStatus, worst
 from capsa.core.copies.watched import WatchedPart
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.members.features import GROWTH, SUMS
 from capsa.core.messages import HOLDERS_MAX, SUMMED_MAX, Find, Found, GetPartHolders, GetPartSums, PartHolders, PartSums
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.session import Session
@@ -584,20 +583,15 @@ class Census(Component):
         for some in batched(asked, SUMMED_MAX):
             for digest, added in zip(some, await self._sums(node, some), strict=True):
                 part = self._parts[digest]
-                if added is None or part.sums.get(node) != added:
+                if part.sums.get(node) != added:
                     part.held[node], part.sums[node] = await self._find(node, digest), added
                     changed.add(digest)
         return changed
 
-    async def _sums(self, node: NodeId, parts: Sequence[bytes]) -> Sequence[int | None]:
-        """Ask a node for a checksum of the blocks that it holds of each claim part, to detect changes cheaply.
-
-        Each result is None if the node's version of capsa has no checksums.
-        """
+    async def _sums(self, node: NodeId, parts: Sequence[bytes]) -> Sequence[int]:
+        """Ask a node for a checksum of the blocks that it holds of each claim part, to detect changes cheaply."""
         if node == self._config.node:
             return await self._storage.segments.sums_of(parts)
-        if not self._peers.features.can(node, SUMS):
-            return [None] * len(parts)
         if not isinstance(reply := await self._peers.links.ask(node, GetPartSums(tuple(parts))), PartSums):
             raise ProtocolError("A node sent an unexpected answer when asked for the sums of claims.")
         return unpack_sums(reply.sums, len(parts))
@@ -627,8 +621,7 @@ class Census(Component):
     async def _ask_for_reports(self, node: NodeId, digests: Sequence[bytes], absent: Sequence[NodeId]) -> set[bytes]:
         """Ask one of the owner's computers who holds some claim parts; return the digests on which it reported."""
         reported, silent = set[bytes](), set(absent)
-        # A node of capsa 0.1.0 does not know this request.
-        if not self._peers.features.can(node, GROWTH):
+        if not self._peers.links.is_in_contact(node):
             return reported
         asked = sorted(silent.union(*(self._parts[digest].held for digest in digests)))
         async with _tolerating_failure(node):

@@ -19,7 +19,6 @@ from capsa.core.claims import ClaimPart, check_receipt
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.copies.plan import Need, Plan, plan
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
-from capsa.core.members.features import CLAIM_BLOCKS
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Claim, Claimed, GetPart
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.session import Session
@@ -30,7 +29,7 @@ from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.survey import NONCE_SIZE
 from capsa.node.peers.disks import PassedOverError
-from capsa.node.peers.links import Links, supports
+from capsa.node.peers.links import Links
 from capsa.node.state.copies import HeldBlocks
 from capsa.runtime import TaskGroup, loop_time
 
@@ -314,7 +313,7 @@ class CopySender(Component):
         """
         nonce = self._entropy.take(NONCE_SIZE)
         request, timeout = Claim(part.signed, tuple(indexes), nonce), self._timing.transfer
-        if unsent and supports(session, CLAIM_BLOCKS) and len(unsent) == len({part.ids[index] for index in indexes}):
+        if unsent and len(unsent) == len({part.ids[index] for index in indexes}):
             with self._transfers.copying(session.peer.node, unsent):
                 reply = await session.call(request, [data for _, data in unsent], timeout=timeout, while_moving=True)
         else:

@@ -29,7 +29,6 @@ from capsa.core.copies.inventories import (
     unpack_sums,
 )
 from capsa.core.ids import NetworkId, NodeId, OwnerId
-from capsa.core.members.features import SUMS
 from capsa.core.messages import LIST_MAX, SUMMED_MAX, GetPart, GetPartSums, GetSums, Inventory, Parts, PartSums, Sums
 from capsa.errors import IntegrityError, NotFoundError, ProtocolError
 from capsa.net.rpc import Answer
@@ -75,7 +74,7 @@ async def list_parts(
 ) -> AsyncIterator[bytes]:
     """Yield the digests of a node's claim parts in ascending order, starting after the digest `after`.
 
-    `owner` restricts the listing to one owner, but older releases ignore it. Raises `ProtocolError` if the listing is
+    `owner` asks the node to list only that owner's parts. Raises `ProtocolError` if the listing is
     out of order, since it might then never end.
     """
     while True:
@@ -171,7 +170,6 @@ class InventoryComparer(Component):
         self._rate = rate
         self._seen_max = seen_max
         self._links = peers.links
-        self._features = peers.features
         self._seen: dict[tuple[NodeId, OwnerId], bytes] = {}
         """The last inventory checksums of each node and owner for which all differences were resolved."""
         self._returns = Counter[NodeId]()
@@ -194,10 +192,8 @@ class InventoryComparer(Component):
             return True
         self._comparing.add((node, owner))
         try:
-            # Connect first, because a node's features are learnt from its session.
+            # Connect first, because a new session counts as a return of the node.
             await self._links.session(node)
-            if not self._features.can(node, SUMS):
-                return True
             before, returns = self._seen.get((node, owner), b""), self._returns[node]
             if not isinstance(reply := await self._links.ask(node, GetSums(owner, root_of(before))), Sums):
                 raise ProtocolError("A node sent an unexpected answer when asked for sums.")

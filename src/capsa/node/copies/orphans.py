@@ -27,8 +27,7 @@ from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, 
 from capsa.core.copies.inventories import BlockPrefixes
 from capsa.core.copies.plan import Need, Plan, sum_once
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
-from capsa.core.members.features import GROWTH, REPAIR
-from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
+from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.node.blocks.sender import BackoffList
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
@@ -41,8 +40,6 @@ from capsa.node.periodic import PeriodicWorker
 _log = logging.getLogger(__name__)
 _REPLACED_NODES_KEY: Final = "made up for"
 """The `state.db` key for the ids of the lost nodes whose copies have all been replaced."""
-_OUTDATED_TIMES: Final = 24 * 7
-"""How many audit intervals to skip a node with an old release, after it failed to keep an owner's copies."""
 _SAMPLED: Final = 8
 """The number of signed block lists whose copies each repair round spot-checks while none is known to be missing."""
 
@@ -218,8 +215,7 @@ class OrphanRepair(Component):
             return None
         here = retained = await self._survey.retained_here(part)
         layout = self._survey.layout(part, retained=bool(retained))
-        is_orphan = layout.home in LONG_ABSENT or self._peers.features.lacks(part.home, GROWTH)
-        if is_orphan and not self._peers.members.is_own(part):
+        if layout.home in LONG_ABSENT and not self._peers.members.is_own(part):
             here = [*await self._survey.claimed_here(part), *retained]
         elif not retained:
             # The owner's node repairs its own claims until they are released.
@@ -250,7 +246,7 @@ class OrphanRepair(Component):
     def _before_me(self, order: Sequence[NodeId]) -> list[NodeId]:
         """Return the nodes that precede this node in a block's placement order, and so should repair it first."""
         before = takewhile(lambda node: node != self._config.node, order)
-        return [node for node in before if self._peers.features.can(node, REPAIR)]
+        return [node for node in before if self._peers.links.is_in_contact(node)]
 
     # --- making the missing copies
 
@@ -316,10 +312,7 @@ class OrphanRepair(Component):
         if delivery.unread is not None:
             _log.warning("a block that lacks copies cannot be read: %s", delivery.unread.message)
         for node, error in delivery.errors.items():
-            if isinstance(error, ProtocolError) and self._peers.features.lacks(node, REPAIR):
-                # The node may know that the claim was released, but run a release that is too old to say so.
-                self._refusals.add(node, part.owner, times=_OUTDATED_TIMES)
-            elif not isinstance(error, NoSpaceError | RefusedError):
+            if not isinstance(error, NoSpaceError | RefusedError):
                 # Refusals and lack of space need no entry here, because the sender has recorded them.
                 self._refusals.add(node)
         return not delivery.errors

@@ -31,7 +31,6 @@ from capsa.core.copies.plan import Need
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.copies.watched import WatchedPart
 from capsa.core.ids import ID_SIZE, BlockId, ClaimId, NodeId, OwnerId
-from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, GetPartHolders, GivenUp, PartHolders
 from capsa.errors import CapsaError, IntegrityError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
@@ -525,14 +524,12 @@ class Rebalancer(Component):
     def _can_notify(self, home: NodeId) -> bool:
         """Whether an owner's node is lost, or can be notified that this node is deleting its copies."""
         lost = self._peers.liveness.holders().get(home, HolderStatus.LOST) is HolderStatus.LOST
-        return lost or self._peers.features.can(home, REPAIR)
+        return lost or self._peers.links.is_in_contact(home)
 
     async def _notify_owner_node(self, part: ClaimPart, indexes: Sequence[int]) -> None:
         """Notify the owner's node that blocks will be deleted here. Raises if it objects, as for offloaded blocks."""
         session = await self._peers.links.session(part.home)
-        # An older release need not be asked, because it never offloads its local copies.
-        if self._peers.features.can(part.home, REPAIR):
-            await session.call(GivenUp(part.digest, tuple(indexes)), timeout=self._timing.ask)
+        await session.call(GivenUp(part.digest, tuple(indexes)), timeout=self._timing.ask)
 
 
 @contextmanager

@@ -18,7 +18,6 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.copies.holder_status import SILENT
 from capsa.core.gossip.sync import Learned
 from capsa.core.ids import ClaimId, NodeId, OwnerId
-from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, RELEASES_MAX, GetReleases, Release, Releases, ReviewClaims
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
 from capsa.net.session import Session
@@ -143,7 +142,7 @@ class PendingReleases(Component):
         ended = set[ClaimId]()
         for node, indexes in lacking.items():
             claims = {part.blocks[index][2].claim for index in indexes} - ended
-            if claims and self._peers.features.can(node, REPAIR):
+            if claims and self._peers.links.is_in_contact(node):
                 try:
                     await self._ask(node, part.owner, claims, ended)
                 except CapsaError as error:
@@ -163,7 +162,7 @@ class PendingReleases(Component):
         The owner's node is asked, or all reachable nodes if it does not answer. Returns the claims whose releases the
         owner's node withholds. Their blocks must not be deleted yet, but that node makes no more copies of them.
         """
-        if part.home in self._peers.links.within_reach() and self._peers.features.can(part.home, REPAIR):
+        if part.home in self._peers.links.within_reach() and self._peers.links.is_in_contact(part.home):
             with suppress_and_log(CapsaError, reason="The other nodes are asked instead."):
                 return await self._ask(part.home, part.owner, {item.claim for item in part.items}, set())
         await self.learn_all(part)
@@ -219,7 +218,7 @@ class PendingReleases(Component):
     async def review_after_refill(self, node: NodeId) -> None:
         """Ask a node for the releases of all open claims of its owner that this node stores."""
         owner = self._peers.members.roster.owner_of(node)
-        if owner is not None and self._peers.features.can(node, REPAIR):
+        if owner is not None and self._peers.links.is_in_contact(node):
             with suppress_and_log(CapsaError, reason="The owner's weekly reconciliation repeats the review."):
                 await self.review(node, owner)
 
@@ -236,7 +235,6 @@ class PendingReleases(Component):
 
     async def _request_due_reviews(self) -> None:
         async def request(node: NodeId) -> None:
-            # The node may run an earlier release, or may have gone offline.
             with suppress_and_log(CapsaError, reason="The node is asked again next week."):
                 session = await self._peers.links.session(node)
                 with suppress_and_log(CapsaError, reason="The review may free the space for these claim parts."):

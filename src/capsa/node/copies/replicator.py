@@ -23,7 +23,6 @@ from capsa.core.messages import LIST_MAX
 from capsa.errors import (
     IntegrityError,
     NotFoundError,
-    ProtocolError,
 )
 from capsa.node.blocks.arrivals import IncomingBlocks
 from capsa.node.blocks.placement import Placement
@@ -289,10 +288,6 @@ class Replicator(Component):
         copies = await self._survey.record(digest, delivery.answers())
         if offloaded and await self._drop_like_their_files(part, copies):
             copies = await self._survey.record(digest, {})
-        for node, error in delivery.errors.items() if self._members.is_inherited(part) else ():
-            # The node may know that the claim was released, but run a release that is too old to say so.
-            if isinstance(error, ProtocolError):
-                self._gave_up.add(node, digest)
         still_there = self._blocks.takers(pages=pages)
         if len(self._without_lost(dict.fromkeys(delivery.holders, 0))) < len(delivery.holders):
             # A holder was revoked before its receipt was recorded, so `check` has not scheduled this part for repair.

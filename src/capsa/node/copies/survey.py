@@ -17,9 +17,8 @@ from capsa.core.copies.plan import Need
 from capsa.core.copies.proofs import SAMPLE_SIZE, proves, sample_offset
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId, block_id
-from capsa.core.members.features import RETENTION
 from capsa.core.messages import Get, Got, Have, HaveWhole, Held, HeldWhole
-from capsa.errors import CapsaError, IntegrityError, NotFoundError, OverstrainedError, ProtocolError, UnknownKindError
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, OverstrainedError, ProtocolError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement, Preference
 from capsa.node.context import Component, NodeContext
@@ -45,10 +44,6 @@ class Findings:
         self.silent = set[NodeId]()
         self.damaged = Counter[int]()
         """The number of corrupt copies of each block, by index, found by a deep check that reads whole blocks."""
-        self.sampled = set[NodeId]()
-        """The nodes that proved storing only samples of blocks, because their capsa is too old to prove whole
-        blocks.
-        """
 
     def lacking_among(self, blocks: Sequence[BlockId]) -> dict[NodeId, set[BlockId]]:
         """Return the ids of the blocks that each node lacks, given the list of blocks that was queried."""
@@ -121,15 +116,10 @@ class Survey(Component):
     def layout(self, part: ClaimPart, *, retained: bool = False, without_me: bool = False) -> Layout:
         """Return the expected holders of a claim part's blocks, excluding lost nodes.
 
-        `retained` also excludes nodes whose release does not support retention, and `without_me` excludes this node.
+        `retained` says that the blocks are kept only for their retention period. `without_me` excludes this node.
         """
         me, statuses = self._config.node, self._peers.liveness.holders()
-        avoid = {
-            node
-            for node, status in statuses.items()
-            if status is HolderStatus.LOST
-            or (retained and status is HolderStatus.PRESENT and self._peers.features.lacks(node, RETENTION))
-        }
+        avoid = {node for node, status in statuses.items() if status is HolderStatus.LOST}
         owner_of = self._peers.members.roster.owner_of
         computers = {node for node in statuses if owner_of(node) == part.owner} - {part.home}
         # Otherwise the node that stored the blocks has receipts, and looks after the copies on those computers.
@@ -195,12 +185,9 @@ class Survey(Component):
             ids, held = [blocks[index] for index in indexes], set[int]()
             try:
                 if deep:
-                    try:
-                        held, damaged = await self._read_by(node, ids, for_deletion=for_deletion)
-                        found.damaged.update(indexes[place] for place in damaged)
-                    except UnknownKindError:
-                        found.sampled.add(node)
-                if not deep or node in found.sampled:
+                    held, damaged = await self._read_by(node, ids, for_deletion=for_deletion)
+                    found.damaged.update(indexes[place] for place in damaged)
+                else:
                     local = set(ids) if here is None else here
                     held = await self.held_by(node, ids, local, for_deletion=for_deletion)
             except CapsaError as error:
@@ -317,7 +304,7 @@ class Survey(Component):
             held, _ = await self._read_by(node, blocks)
         except CapsaError as error:
             log_suppressed(error, reason="A differing copy is not counted if the local copy is intact.")
-            # The node may be too old for this request. It is then believed only where the local copy was at fault.
+            # A node that does not answer is believed only where the local copy was at fault.
             held = {index for index, block in enumerate(blocks) if block not in here}
         return held - refuted
 
@@ -337,7 +324,7 @@ class Survey(Component):
         """Ask a node for proofs over whole blocks; return the indexes of its intact blocks and of its damaged blocks.
 
         The node is believed for blocks that cannot be read locally, except as `prove` says of `for_deletion`. Raises if
-        the request fails, with `UnknownKindError` if the node's release does not support it.
+        the request fails.
         """
         session = await self._peers.links.session(node)
         held, damaged = set[BlockId](), set[BlockId]()

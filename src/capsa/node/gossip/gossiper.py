@@ -20,7 +20,6 @@ from capsa.core.catalog.heads import Head
 from capsa.core.gossip.sync import Learned, within
 from capsa.core.gossip.values import check_value
 from capsa.core.ids import NodeId
-from capsa.core.members.features import DISK_CHECKS
 from capsa.core.members.statements import AwayRecord, NodeRecord, record
 from capsa.core.messages import LIST_MAX, HeadMark, Notice, Sync
 from capsa.core.seeded_random import SeededRandom
@@ -31,7 +30,7 @@ from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.disks import PassedOverError, PeerDisks
-from capsa.node.peers.links import Links, supports
+from capsa.node.peers.links import Links
 from capsa.node.peers.prober import Prober
 from capsa.node.periodic import PeriodicWorker
 from capsa.runtime import TaskGroup, concurrently, loop_time, wait_at_most
@@ -280,9 +279,7 @@ class Gossiper(Component):
             with suppress(PassedOverError):
                 async with self._disks.waiting_for(node, unless=lambda: True):
                     return await self._tell(news, node)
-        session = self._pool.sessions.get(node)
-        # An older release cannot answer without its disk. It counts as cut off, and catches up by the usual exchanges.
-        if session is not None and supports(session, DISK_CHECKS):
+        if node in self._pool.sessions:
             values = (*news.statements, *news.records, *news.heads, *(news.others or ()))
             with suppress_and_log(CapsaError, reason="A node that does not answer counts as cut off."):
                 await self._links.ask(node, Notice(values[:LIST_MAX]))

@@ -13,7 +13,6 @@ from contextlib import suppress
 from typing import Final
 
 from capsa.core.gossip.values import digest_of
-from capsa.core.members.features import PUBLICATIONS
 from capsa.core.messages import LIST_MAX
 from capsa.core.publications import (
     KEPT_MAX,
@@ -38,7 +37,6 @@ from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.gossip.gossiper import FANOUT
 from capsa.node.members.membership import Members
-from capsa.node.peers.links import supports
 from capsa.runtime import TaskGroup, concurrently, wait_at_most
 
 _log = logging.getLogger(__name__)
@@ -80,7 +78,7 @@ class PublicationExchange(Component):
 
     def opened(self, session: Session) -> None:
         """Schedule a sync of the members' lists of published folders with a newly connected peer."""
-        if session.peer.admitted and supports(session, PUBLICATIONS):
+        if session.peer.admitted:
             self._asking.add(session)
             self._heard.clear()
             self._opened.put_nowait(session)
@@ -202,10 +200,10 @@ class PublicationExchange(Component):
         return sum(await concurrently(map(self._exchange, self._some(FANOUT))))
 
     def _some(self, count: int) -> list[Session]:
-        able = [session for _, session in sorted(self._pool.sessions.items()) if supports(session, PUBLICATIONS)]
-        if len(able) <= count:
-            return able
-        return SeededRandom(self._entropy.take(16)).shuffled(able)[:count]
+        sessions = [session for _, session in sorted(self._pool.sessions.items())]
+        if len(sessions) <= count:
+            return sessions
+        return SeededRandom(self._entropy.take(16)).shuffled(sessions)[:count]
 
     async def _exchange(self, session: Session) -> bool:
         """Sync the members' lists of published folders with a peer, in both directions; return whether it answered."""

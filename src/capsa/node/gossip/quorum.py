@@ -32,7 +32,7 @@ from capsa.core.gossip.quorum import (
     is_quorum,
 )
 from capsa.core.ids import NodeId
-from capsa.core.members.features import NEEDS_QUORUM, QUORUM
+from capsa.core.members.features import NEEDS_QUORUM
 from capsa.core.messages import LIST_MAX, Sync
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.text.quantities import join
@@ -228,11 +228,10 @@ class Quorum(Component):
         return {*nodes, self._config.node} if self._members.admitted else set(nodes)
 
     def _online_hosts(self, listed: HostSet) -> set[bytes]:
-        """Return the listed hosts that answer pings, and whose version of capsa takes part in a quorum."""
+        """Return the listed hosts that answer pings."""
         alive = {view.node for view in self._members.views() if view.state is NodeState.ALIVE}
         online = self._with_self(alive.intersection(self._links.within_reach()))
-        outdated = {node for node, session in self._pool.sessions.items() if not supports(session, QUORUM)}
-        return online.intersection(listed.hosts) - outdated
+        return online.intersection(listed.hosts)
 
     def _error(self, answering: Set[bytes], listed: HostSet) -> NoQuorumError:
         if not self._members.admitted or self._pool.is_shut_out:

@@ -7,7 +7,6 @@ import logging
 from collections.abc import Sequence
 
 from capsa.core.ids import NodeId
-from capsa.core.members.features import SECRETS
 from capsa.core.members.secrets import (
     ChangeSecret,
     GetSecrets,
@@ -20,12 +19,10 @@ from capsa.core.members.secrets import (
 from capsa.core.messages import Pong
 from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, RefusedError
-from capsa.net.identity import Standing
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
-from capsa.node.gossip.features import NodeFeatures
 from capsa.node.gossip.gossiper import Gossiper
 from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
@@ -40,27 +37,19 @@ class SecretExchange(Component):
     """Distributes new network secrets to other nodes, and fetches the secrets that this node has missed."""
 
     def __init__(
-        self,
-        context: NodeContext,
-        pool: Pool,
-        members: Members,
-        secrets: NetworkSecrets,
-        gossiper: Gossiper,
-        features: NodeFeatures,
+        self, context: NodeContext, pool: Pool, members: Members, secrets: NetworkSecrets, gossiper: Gossiper
     ) -> None:
         super().__init__(context)
         self._secrets = secrets
         self._pool = pool
         self._members = members
         self._gossiper = gossiper
-        self._features = features
 
     async def run(self) -> None:
-        """Fetch missing network secrets, and close sessions that use expired ones, until cancelled."""
+        """Fetch missing network secrets until cancelled."""
         pause, lacked = 1, tuple[bytes, ...]()
         while True:
             await self._save_confirmed()
-            self._end_sessions()
             missing = self._secrets.missing()
             pause, lacked = (min(2 * pause, _BACKOFF_INTERVALS_MAX) if missing == lacked else 1), missing
             if missing:
@@ -77,18 +66,11 @@ class SecretExchange(Component):
             # The secret stays in memory, and the next round tries to save it again.
             _log.warning("cannot keep the network's new secret: %s", error.message)
 
-    def _end_sessions(self) -> None:
-        """Close the sessions that use an expired network secret, if the peer's release cannot switch to a new one."""
-        for session in list(self._pool.sessions.values()):
-            features = session.hello.features if session.hello else ()
-            if self._secrets.standing(session.channel.secret, features) is Standing.ENDED:
-                session.retire()
-
     async def _ask(self, missing: Sequence[bytes]) -> None:
-        able = self._supporting_nodes()
-        if not able:
+        connected = sorted(self._pool.sessions)
+        if not connected:
             return
-        node = able[int.from_bytes(self._entropy.take(4), "big") % len(able)]
+        node = connected[int.from_bytes(self._entropy.take(4), "big") % len(connected)]
         try:
             reply = await self._pool.sessions[node].call(GetSecrets(tuple(missing)), timeout=self._timing.ask)
             if isinstance(reply.body, Secrets):
@@ -98,9 +80,6 @@ class SecretExchange(Component):
                 )
         except CapsaError as error:
             _log.debug("got no secret from node %s: %s", node.hex()[:8], error.message)
-
-    def _supporting_nodes(self) -> list[NodeId]:
-        return sorted(node for node in self._pool.sessions if self._features.can(node, SECRETS))
 
     async def tell(self, session: Session, message: GetSecrets, payload: memoryview) -> Answer:
         """Answer a request for network secrets. A session that was opened with an old secret gets only the newest."""
@@ -126,13 +105,11 @@ class SecretExchange(Component):
                 await self._secrets.keep([message.secret])
             await self._members.learn(statements=[message.statement])
             await self._gossiper.publish([message.statement])
-            self._end_sessions()
             if message.secret:
                 taken = sum(
-                    await concurrently(self._hand_to(node, message.secret) for node in self._supporting_nodes())
+                    await concurrently(self._hand_to(node, message.secret) for node in sorted(self._pool.sessions))
                 )
-        order, outdated = self._secrets.order, self._features.without(SECRETS)
-        return SecretChanged(self._secrets.held[0], taken, outdated, order.newest[0], order.final), ()
+        return SecretChanged(self._secrets.held[0], taken), ()
 
     async def _hand_to(self, node: NodeId, secret: bytes) -> bool:
         session = self._pool.sessions.get(node)

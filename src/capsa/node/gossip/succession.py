@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import logging
 
-from capsa.core.members.features import SUCCESSION
 from capsa.core.members.statements import confirm
 from capsa.core.members.succession import objection
 from capsa.core.signatures import encode_signed
 from capsa.node.context import Component, NodeContext
-from capsa.node.gossip.features import NodeFeatures
 from capsa.node.gossip.gossiper import Gossiper
 from capsa.node.members.membership import Members
 from capsa.node.periodic import PeriodicWorker
@@ -24,10 +22,9 @@ class TakeoverWitness(Component):
     (`capsa.core.members.succession`).
     """
 
-    def __init__(self, context: NodeContext, members: Members, gossiper: Gossiper, features: NodeFeatures) -> None:
+    def __init__(self, context: NodeContext, members: Members, gossiper: Gossiper) -> None:
         super().__init__(context)
         self._members = members
-        self._features = features
         self._gossiper = gossiper
         self._said: dict[bytes, str] = {}
 
@@ -41,12 +38,8 @@ class TakeoverWitness(Component):
         succession = roster.succession
         if not succession.pending or not self._members.admitted:
             return
-        others = [node for node, owner in roster.nodes.items() if owner != succession.leader]
-        outdated = self._features.lacking(SUCCESSION, others)
         for takeover in succession.pending:
-            reason = objection(
-                succession, takeover, witness=self._config.owner, members=roster.members, outdated=outdated
-            )
+            reason = objection(succession, takeover, witness=self._config.owner, members=roster.members)
             if self._said.get(takeover.digest) == reason:
                 continue
             self._said[takeover.digest] = reason

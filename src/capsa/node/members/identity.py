@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from typing import Annotated
 
 import msgspec
@@ -18,7 +18,7 @@ from capsa.core.members.roster import PROOF_STATEMENTS_MAX, Roster
 from capsa.core.members.statements import Certificate, Hash32, read_statement
 from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import IntegrityError, NotMemberError
-from capsa.net.identity import PROOF_SIZE_MAX, Peer, Role, SharedSecret, Standing, session_message
+from capsa.net.identity import PROOF_SIZE_MAX, Peer, Role, SharedSecret, session_message
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
@@ -91,8 +91,8 @@ class Identity(Component):
     def is_member(self, peer: Peer) -> bool:
         return self._members.roster.owner_of(peer.node) is not None
 
-    def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-        return self._secrets.standing(secret, features)
+    def is_superseded(self, secret: bytes) -> bool:
+        return self._secrets.is_superseded(secret)
 
     def hear_secret(self, peer: Peer, secret: bytes) -> None:
         self._secrets.hear(peer, secret)

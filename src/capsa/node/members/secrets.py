@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
 from capsa.core.encoding import decode
 from capsa.core.ids import OwnerId
-from capsa.core.members.features import SECRETS
 from capsa.core.members.secrets import ASKED_MAX, HELD_MAX, SECRET_SIZE, Rank, SecretOrder, commit, order_secrets
-from capsa.net.identity import Peer, Standing
+from capsa.net.identity import Peer
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 
@@ -82,14 +81,10 @@ class NetworkSecrets(Component):
         newest = sorted(ranks, key=ranks.__getitem__, reverse=True)[:HELD_MAX]
         return tuple(commitment for commitment in newest if commitment not in self._held)[:ASKED_MAX]
 
-    def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-        """Return whether a session's network secret is current, outdated or expired, given the peer's features."""
+    def is_superseded(self, secret: bytes) -> bool:
+        """Whether this node has a newer network secret than this one."""
         rank = self.order.rank(commit(self._network, secret))
-        if secret in self._heard.values() or rank >= self.order.rank(commit(self._network, self.held[0])):
-            return Standing.CURRENT
-        if SECRETS in features:
-            return Standing.OUTDATED
-        return Standing.ENDED if rank < self.order.ended else Standing.CURRENT
+        return secret not in self._heard.values() and rank < self.order.rank(commit(self._network, self.held[0]))
 
     def hear(self, peer: Peer, secret: bytes) -> None:
         """Remember an alleged network secret from a peer, until a signed membership record shows that it is genuine."""

@@ -9,7 +9,6 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.members.secrets import HAS_NEWER
 from capsa.core.messages import Hello
 from capsa.core.store.collection import Allowance, Observation, compute_allowance, compute_clock_lead
 from capsa.errors import CapsaError
@@ -94,10 +93,6 @@ class Clocks(Component):
             return
         if isinstance(reply.body, Hello):
             self._note(node, reply.body)
-            if HAS_NEWER in reply.body.features:
-                # Once capsa 0.2.0 or 0.3.0 has reported a newer network secret, it refuses all requests on that
-                # session.
-                session.retire()
 
     def allowance(self, now: float) -> Allowance:
         """Return what garbage collection may delete, given how well other owners confirm the local time `now`.

@@ -14,15 +14,13 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from capsa.core.ids import NodeId
-from capsa.core.members.features import DISK_CHECKS
-from capsa.core.messages import CheckDisk, DiskChecked, GetOldHeads, Ping
+from capsa.core.messages import CheckDisk, DiskChecked
 from capsa.core.peers.disk_states import DiskState
 from capsa.errors import BusyError, CapsaError, ProtocolError
 from capsa.net.pool import Pool
 from capsa.net.session import Session
-from capsa.node.peers.links import supports
 from capsa.node.settings import Timing
-from capsa.runtime import TaskOwner, flat_task_group
+from capsa.runtime import TaskOwner
 from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
@@ -90,7 +88,7 @@ class PeerDisks(TaskOwner):
             while True:
                 if (session := self._pool.sessions.get(node)) is not None:
                     with suppress_and_log(CapsaError, reason="The failure detector deals with a node that is silent."):
-                        await (self._ask if supports(session, DISK_CHECKS) else self._ask_older_release)(session)
+                        await self._ask(session)
                 await asyncio.sleep(self._timing.hung_disk)
                 if node not in self.stalled() and all(node != other for other, _ in self._overdue.values()):
                     return
@@ -102,30 +100,6 @@ class PeerDisks(TaskOwner):
         if not isinstance(reply.body, DiskChecked):
             raise ProtocolError("A node sent an unexpected answer when asked about its disk.")
         self._note(session.peer.node, DiskState(min(reply.body.state, DiskState.HUNG)))
-
-    async def _ask_older_release(self, session: Session) -> None:
-        """Tell a hung disk of a node that cannot test it, by a small request that has to wait for that disk.
-
-        A ping follows the request over the same connection, so only the time after the ping's answer is the disk's. The
-        request has no timeout and is not repeated, because every unanswered request occupies a slot of the session.
-        """
-
-        async def pass_through_disk() -> None:
-            try:
-                await session.call(GetOldHeads(0), timeout=None)
-            except CapsaError:
-                # An error is an answer too, unless it only says that the session has ended.
-                if session.closed:
-                    raise
-
-        async with flat_task_group() as group:
-            waiting = group.create_task(pass_through_disk())
-            await group.create_task(session.call(Ping(), timeout=self._timing.ask))
-            await asyncio.wait([waiting], timeout=self._timing.hung_disk)
-            while not waiting.done():
-                self._note(session.peer.node, DiskState.HUNG)
-                await asyncio.wait([waiting], timeout=self._timing.hung_disk)
-        self._note(session.peer.node, DiskState.WORKING)
 
     def _note(self, node: NodeId, state: DiskState) -> None:
         before = self.states.pop(node, DiskState.WORKING)

@@ -73,6 +73,10 @@ class Links:
         """Return the nodes with an open session, by id."""
         return sorted(self._pool.sessions)
 
+    def is_in_contact(self, node: NodeId) -> bool:
+        """Whether a node is connected or, in a large network, was connected and is probed without a session."""
+        return node in self._pool.sessions or self._members.table.is_probed(node)
+
     def within_reach(self) -> list[NodeId]:
         """Return the nodes to ask, by id: those connected; in a large network also those that can be dialled."""
         if not self._members.table.probing:

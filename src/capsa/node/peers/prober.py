@@ -11,8 +11,6 @@ from collections.abc import Callable
 from typing import Final
 
 from capsa.core.ids import NodeId
-from capsa.core.members.features import PROBES
-from capsa.core.messages import Ping
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.peers.probes import Ask
 from capsa.core.peers.relays import is_relayed
@@ -33,7 +31,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.peers.links import Links, is_inbound, supports
+from capsa.node.peers.links import Links, is_inbound
 from capsa.runtime import TaskGroup, concurrently, loop_time
 from capsa.suppression import log_suppressed, suppress_and_log
 
@@ -86,8 +84,7 @@ class Prober(Component):
         self.heard(session)
         self._timed_out.discard(session.peer.node)
         self.tried.add(session.peer.node)
-        if session.hello is not None:
-            self._members.table.able(session.peer.node, able=supports(session, PROBES))
+        self._members.table.allow_probing(session.peer.node)
 
     def closed(self, session: Session) -> None:
         """Report a closed session to the failure detector, unless it was closed on purpose or for being idle."""
@@ -179,12 +176,8 @@ class Prober(Component):
                 self._members.ticks.note_change()
 
     async def _ping_session(self, session: Session, nonce: bytes = b"") -> bytes:
-        """Ping a peer in the form that its release supports; return its signature of `nonce`, or empty bytes."""
+        """Ping a peer, and return its signature of `nonce`, or empty bytes."""
         node, timeout = session.peer.node, self._timing.ask
-        if not supports(session, PROBES):
-            await session.call(Ping(), timeout=timeout)
-            self.heard(session)
-            return b""
         reply = await session.call(ProbePing(self._members.table.rumours(node), nonce), timeout=timeout)
         self.heard(session)
         if not isinstance(reply.body, ProbePong):

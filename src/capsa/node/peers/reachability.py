@@ -6,7 +6,6 @@ import asyncio
 from typing import Final
 
 from capsa.core.ids import NodeId
-from capsa.core.members.features import DIAL_BACK
 from capsa.core.messages import DialBack, DialledBack
 from capsa.errors import CapsaError
 from capsa.net.dial_back import dial_back_addresses, is_public_address, reveals_peer_host
@@ -15,7 +14,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.peers.links import is_inbound, supports
+from capsa.node.peers.links import is_inbound
 from capsa.runtime import concurrently, wait_at_most
 from capsa.suppression import log_suppressed
 
@@ -111,4 +110,4 @@ class Reachability(Component):
 
 
 def _can_tell(session: Session) -> bool:
-    return supports(session, DIAL_BACK) and session.dialled and reveals_peer_host(session.remote)
+    return session.dialled and reveals_peer_host(session.remote)

@@ -67,7 +67,6 @@ class Reputations(Component):
         if after != before:
             await self._keep(node, after)
         if missing:
-            # The node may be too old to know this message, or may have gone offline.
             with suppress_and_log(CapsaError, reason="The loss is recorded here even if its holder is not told."):
                 await links.ask(node, Missed(missing))
 

@@ -67,7 +67,6 @@ class Balances(Component):
         told: dict[NodeId, int] = {}
 
         async def ask(node: NodeId) -> None:
-            # The node may be too old to know this request, or may not answer.
             with suppress_and_log(CapsaError, TimeoutError, reason="The node's figure is only for display."):
                 async with asyncio.timeout(self._timing.hedge):
                     if isinstance(reply := await self._peers.links.ask(node, GetKeptSize()), KeptSize):

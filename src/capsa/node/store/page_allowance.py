@@ -19,14 +19,13 @@ from capsa.core.encryption import sealed_size
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.errors import NoSpaceError
 from capsa.node.context import Component, NodeContext
+from capsa.node.settings import PAGE_ALLOWANCE
 
-ALLOWANCE: Final = 64 * 1024 * 1024
-"""The bytes of catalog pages accepted beyond the quota for each owner. That is enough for about 200,000 files."""
 _CHARGE_MIN: Final = 16 * 1024
 """The minimum bytes charged for each catalog page or claim part accepted beyond a quota, to limit their number."""
 _BLOCK_SIZE_MAX: Final = sealed_size(PAGE_SIZE_MAX)
 _KEY: Final = "allowance "
-_KEPT_SIZE_MAX: Final = 64 * (ALLOWANCE // _CHARGE_MIN)
+_KEPT_SIZE_MAX: Final = 64 * (PAGE_ALLOWANCE // _CHARGE_MIN)
 
 
 class _StoredCharges(Struct, frozen=True, array_like=True):
@@ -70,18 +69,16 @@ class PageAllowance(Component):
         `sizes` has the bytes of each block or claim part, by its id. Call this before storing them, so that a crash in
         between cannot leave them uncharged.
         """
-        if not self._config.has_page_allowance:
-            raise refusal
         key = _KEY + owner.hex()
         kept = await self._on_disk(self._state.value, key)
         taken = dict(decode(_StoredCharges, kept, size_max=_KEPT_SIZE_MAX).sizes) if kept else {}
         new = {name: max(size, _CHARGE_MIN) for name, size in sizes.items() if name not in taken}
         if not new:
             return
-        if sum(taken.values()) + sum(new.values()) > ALLOWANCE:
+        if sum(taken.values()) + sum(new.values()) > self._config.page_allowance:
             gone = set[bytes](await self._store.missing([BlockId(name) for name in taken]))
             gone -= {*await self._store.parts(owner), *sizes}
             taken = {name: size for name, size in taken.items() if name not in gone}
-            if sum(taken.values()) + sum(new.values()) > ALLOWANCE:
+            if sum(taken.values()) + sum(new.values()) > self._config.page_allowance:
                 raise refusal
         await self._save_value(key, _StoredCharges(tuple((taken | new).items())))

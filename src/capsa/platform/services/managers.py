@@ -27,7 +27,6 @@ from capsa.platform.services.unit_files import (
     launchd_plist,
     supervisor_file,
     systemd_unit,
-    upgraded_unit,
 )
 from capsa.platform.status import path_exists
 from capsa.suppression import log_suppressed
@@ -150,7 +149,6 @@ class Systemd:
         return remark
 
     def start(self) -> None:
-        self._renew()
         try:
             self._systemctl("restart", self._unit)
         except RefusedError:
@@ -186,14 +184,6 @@ class Systemd:
         except RefusedError as error:
             whose = "" if self._service.user else " for this user"
             raise RefusedError(f"systemd does not run here{whose}. {error.message}", _PRINT) from None
-
-    def _renew(self) -> None:
-        """Upgrade a unit file that an earlier release wrote. Failures are ignored, since the old file still works."""
-        with suppress(OSError, UnicodeError, RefusedError):
-            text = self.file.read_text("utf-8")
-            if upgraded_unit(text) != text:
-                _write(self.file, upgraded_unit(text))
-                self._systemctl("daemon-reload")
 
     def _linger(self) -> tuple[bool, str]:
         """Let the user's services run while logged out. Return whether that is our doing, and a remark if it failed."""

@@ -19,14 +19,6 @@ LINGERING: Final = "# It also had systemd run this user's services while logged 
 _RETRY_SECONDS: Final = 10
 _MAC_PATH: Final = "/usr/bin:/bin:/usr/sbin:/sbin:/opt/homebrew/bin:/usr/local/bin:/opt/local/bin"
 """The default of launchd, followed by the folders of Homebrew and MacPorts, whose programs the owner's hooks use."""
-_RESTRICTIONS: Final = (
-    "NoNewPrivileges=yes\nLockPersonality=yes\nRestrictNamespaces=yes\nRestrictRealtime=yes\nRestrictSUIDSGID=yes\n"
-    "SystemCallArchitectures=native\n"
-)
-"""The sandboxing lines that capsa 0.2.0 wrote into systemd units, and that are now removed from them.
-
-For a user other than root, each implies NoNewPrivileges (systemd.exec(5)).
-"""
 
 
 class Service(Struct, frozen=True):
@@ -77,11 +69,6 @@ def systemd_unit(service: Service, *, lingering: bool = False) -> str:
         f"WantedBy={'multi-user' if service.user else 'default'}.target",
     ]
     return "\n".join(lines) + "\n"
-
-
-def upgraded_unit(text: str) -> str:
-    """Return a unit file without the lines that keep `on_problem` from sending mail, if capsa wrote it."""
-    return text.replace(_RESTRICTIONS, "") if MARK in text else text
 
 
 def launchd_plist(service: Service, log: Path) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import io
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final, Protocol
 
@@ -81,8 +81,8 @@ class Member:
     config: NodeConfig
     make_node: Callable[..., Node] = Node
     """The factory that creates the node at each start, with the arguments of `Node`."""
-    places: SimPlaces | None = None
-    """The computer's simulated mount points and buckets; None if it cannot use targets."""
+    places: SimPlaces = field(default_factory=SimPlaces)
+    """The computer's simulated mount points and buckets."""
 
     @property
     def name(self) -> str:
@@ -266,10 +266,8 @@ class Grid:
         self.members[name] = replace(member, config=replace(member.config, **settings))  # type: ignore[arg-type]
 
     def places(self, name: str) -> SimPlaces:
-        """Return a computer's simulated mount points. The first call enables targets from the node's next start on."""
-        places = self.members[name].places or SimPlaces()
-        self.members[name] = replace(self.members[name], places=places)
-        return places
+        """Return a computer's simulated mount points."""
+        return self.members[name].places
 
     @property
     def network(self) -> NetworkId:

@@ -62,7 +62,6 @@ NOW = EARLIEST_UNIX_SECONDS + 86400
         (check_limits(256), WARNING, "256"),
         (check_node_version(node="1", command="1"), OK, "this version"),
         (check_node_version(node="1", command="2"), NOTE, "capsa 1"),
-        (check_node_version(node="", command="2"), NOTE, "older"),
         (check_versions(capsa="1", python="2", sqlite="3"), OK, "capsa 1, Python 2, SQLite 3."),
     ],
 )

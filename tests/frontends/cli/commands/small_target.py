@@ -72,14 +72,14 @@ class Owner(Ann):
         self.capacity, self.day = self.used + 1000, 1
         (self.docs / "large").unlink()
         self.make("new", 4 * MB)
-        return self.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+        return self.backup("--keep-last", 1, "--acknowledge", code=Exit.FEWER_COPIES)
 
     def remove_large(self, *options):
         """Back up a large file, and remove it from the folder and the snapshots."""
         self.make("large", 6 * MB)
         self.backup("--to", self.usb, *options)
         (self.docs / "large").unlink()
-        self.backup("--keep-last", 1, "--meant")
+        self.backup("--keep-last", 1, "--acknowledge")
 
     def restored(self):
         shutil.rmtree(out := self.folder / "out", ignore_errors=True)

@@ -128,8 +128,7 @@ def test_an_emptied_folder_is_refused_until_that_is_acknowledged(ann, left):
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("keyword", ["acknowledge", "meant"])
-def test_a_program_acknowledges_an_emptied_folder_by_either_keyword(ann, keyword, monkeypatch):
+def test_a_program_acknowledges_an_emptied_folder(ann, monkeypatch):
     monkeypatch.setenv("HOME", str(ann.folder))
     ann.backup()
     shutil.rmtree(ann.docs)
@@ -137,7 +136,7 @@ def test_a_program_acknowledges_an_emptied_folder_by_either_keyword(ann, keyword
     with capsa.Client(ann.home) as client:
         with pytest.raises(RefusedError, match="is empty"):
             client.backup(ann.docs)
-        client.backup(ann.docs, **{keyword: True})
+        client.backup(ann.docs, acknowledge=True)
         assert client.acknowledge() == 0
     assert ann.keys() == {"docs"}
 

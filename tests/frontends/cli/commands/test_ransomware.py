@@ -98,7 +98,7 @@ def test_a_mass_removal_is_a_risk_until_it_is_undone_or_was_acknowledged(alone, 
             (tmp_path / "docs" / name).write_text(f"{content} {name}")
         alone("put", "-r", str(tmp_path / "docs"), "--new-version")
     assert is_reported()
-    assert (alone("acknowledge", "dogs")[0], alone("meant", "docs")) == (3, (0, [{"left": 0}]))
+    assert (alone("acknowledge", "dogs")[0], alone("acknowledge", "docs")) == (3, (0, [{"left": 0}]))
     assert not is_reported()
     alone("rm", "-r", "docs")
     assert is_reported()
@@ -109,7 +109,7 @@ def test_a_mass_removal_is_a_risk_until_it_is_undone_or_was_acknowledged(alone, 
     assert not is_reported()
     alone("rm", "-r", "docs")
     with capsa.Client(alone.home) as client:
-        assert client.meant() == 0  # the former name, which calls `acknowledge`
+        assert client.acknowledge() == 0
     assert not is_reported()
 
 

@@ -83,7 +83,7 @@ def copy(ann, request):
 def delete_everything_on_the_first_computer(ann):
     shutil.rmtree(ann.docs)
     ann.docs.mkdir()
-    ann.backup("--keep-last", 1, "--meant")
+    ann.backup("--keep-last", 1, "--acknowledge")
     assert ann(*EMPTY, "--yes").last["bytes"] > 5 * MB
 
 
@@ -224,7 +224,7 @@ without_nodes = pytest.mark.parametrize("copy", ["only computer", "replacement"]
 def replace_large_files(ann):
     (ann.docs / "text").unlink()
     (ann.docs / "large").write_bytes(random.Random(1).randbytes(3 * MB))
-    ann.backup("--keep-last", 1, "--meant")
+    ann.backup("--keep-last", 1, "--acknowledge")
 
 
 @without_nodes

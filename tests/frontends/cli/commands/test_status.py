@@ -121,10 +121,10 @@ def test_a_status_that_is_fine() -> None:
 def test_a_status_names_whose_capsa_is_too_old() -> None:
     older = tuple(NamedNode(NODE, NODE, name) for name in ("Ben", "東京\nCleo", "", "Dora", "Eve"))
     lines = lines_of(replace(FINE, outdated=older), CARED, LOCKED, 200)
-    assert lines[:-1] == lines_of(FINE, CARED, LOCKED, 200)
+    assert lines[0].startswith("degraded: The computers Ben, Dora, Eve, aaaqeayeauda and 東京\\x0aCleo count as offline")
     assert lines[-1] == (
-        "  waits for  Ben (aaaqeayeauda), 東京\\x0aCleo (aaaqeayeauda), - (aaaqeayeauda) and 2 more to connect with"
-        " a current capsa; until then, older formats are used"
+        "  too old    Ben (aaaqeayeauda), 東京\\x0aCleo (aaaqeayeauda), - (aaaqeayeauda) and 2 more:"
+        " capsa must be upgraded there"
     )
 
 

@@ -477,7 +477,7 @@ def test_dropping_removed_files_frees_a_full_disk(ann, days, monkeypatch):
     monkeypatch.setattr(DirectoryBucket, "put", put_if_it_fits)
     (ann.docs / "large").unlink()
     write(ann.docs, {"new": film("new"), "note": "second"})
-    assert "is full" in ann.backup("--keep-last", "1", "--meant", code=4).stderr
+    assert "is full" in ann.backup("--keep-last", "1", "--acknowledge", code=4).stderr
     assert "'capsa du'" in ann("target", "sync", code=1).stderr
     ann("target", "sync", "--drop-removed", code=1)
     for passed in (29, 2):

@@ -90,7 +90,7 @@ def test_a_full_disk_keeps_the_blocks_of_a_lost_claim_part_that_its_last_state_n
     second.unlink()  # the part is stored after its blocks
     ann.capacity = ann.used
     (ann.docs / "large").write_bytes(random.Random(1).randbytes(30 * MB))
-    ann.on(10, "backup", ann.docs, "--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    ann.on(10, "backup", ann.docs, "--keep-last", 1, "--acknowledge", code=Exit.FEWER_COPIES)
     for day in (20, 52, 53):
         ann.on(day, "target", "sync", code=1)
     assert first.exists()
@@ -115,10 +115,10 @@ def test_a_spent_part_that_a_full_disk_could_not_unlist_does_not_count_as_lost(a
     with monkeypatch.context() as patched:
         patched.setattr(TargetUpdater, "_write_state", refuse)
         (ann.docs / "first").unlink()
-        ann.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+        ann.backup("--keep-last", 1, "--acknowledge", code=Exit.FEWER_COPIES)
         assert ann(*EMPTY, "--yes", code=1).last["bytes"] > 5 * MB
     (ann.docs / "second").unlink()
-    ann.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    ann.backup("--keep-last", 1, "--acknowledge", code=Exit.FEWER_COPIES)
     ann(*EMPTY, "--yes")
     ann.check_recovery()
 
@@ -159,7 +159,7 @@ def test_bin_empty_is_refused_on_a_target_that_lacks_earlier_snapshots(ann):
     ann.backup("--to", ann.usb, "--local-copy", "no")
     (ann.docs / "early").unlink()
     ann.unplug(ann.usb)
-    ann.backup("--to", other := ann.disk("other"), "--meant")
+    ann.backup("--to", other := ann.disk("other"), "--acknowledge")
     (path := ann.folder / "removed").write_bytes(random.Random(0).randbytes(2 * MB))
     ann("put", path, "--copies", 0)
     ann("target", "sync", "other")
@@ -174,7 +174,7 @@ def test_files_that_a_full_disk_keeps_are_not_named_as_deleted(ann):
     ann.backup("--to", ann.usb)
     ann.capacity = ann.used + 1000
     (ann.docs / "large").write_bytes(random.Random(1).randbytes(9 * MB))
-    ann.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    ann.backup("--keep-last", 1, "--acknowledge", code=Exit.FEWER_COPIES)
     assert ann(*EMPTY, "--yes", code=1).last["names"] == []
 
 
@@ -208,7 +208,7 @@ def test_the_first_snapshot_on_an_old_image_keeps_what_the_later_catalog_has_rel
     image = shutil.copytree(ann.home, ann.folder / "image")
     untouched = ann.docs.rename(ann.folder / "untouched")
     shutil.copytree(untouched, ann.docs, ignore=shutil.ignore_patterns("large"))
-    ann.on(3, "backup", ann.docs, "--keep-last", 1, "--meant")
+    ann.on(3, "backup", ann.docs, "--keep-last", 1, "--acknowledge")
     for earlier, later in ((image, ann.home), (untouched, ann.docs)):
         shutil.rmtree(later)
         earlier.rename(later)

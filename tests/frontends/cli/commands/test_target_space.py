@@ -36,7 +36,7 @@ def test_a_file_that_is_removed_soon_after_its_backup_leaves_the_disk_after_one_
     ann.make("large", 6 * MB)
     ann.backup("--to", ann.usb)
     (ann.docs / "large").unlink()
-    ann.on(1, "backup", ann.docs, "--keep-last", 1, "--meant")
+    ann.on(1, "backup", ann.docs, "--keep-last", 1, "--acknowledge")
     ann.on(32, "target", "sync")
     assert ann.stored > 6 * MB
     ann.on(33, "target", "sync")
@@ -53,7 +53,7 @@ def test_the_period_goes_on_although_each_failed_update_rebuilds_the_index(ann):
     ann.make("new", 4 * MB)
     for day, name in ((1, "small"), (11, "middle")):
         (ann.docs / name).unlink()
-        ann.on(day, "backup", ann.docs, "--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+        ann.on(day, "backup", ann.docs, "--keep-last", 1, "--acknowledge", code=Exit.FEWER_COPIES)
         ann("target", "sync", "--drop-removed", code=1)
     for day in (32, 33, 34, 35, 42):
         ann.on(day, "target", "sync", code=1)
@@ -68,7 +68,7 @@ def test_a_full_disk_that_has_lost_a_claim_part_does_not_delete_its_blocks_at_on
     second.unlink()  # the part is stored after its blocks
     ann.capacity = ann.used
     (ann.docs / "large").write_bytes(random.Random(1).randbytes(9 * MB))
-    ann.on(10, "backup", ann.docs, "--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    ann.on(10, "backup", ann.docs, "--keep-last", 1, "--acknowledge", code=Exit.FEWER_COPIES)
     ann("target", "sync", "--drop-removed", code=1)
     assert first.exists()
 
@@ -85,7 +85,7 @@ def test_a_removed_file_that_never_fitted_goes_at_once(ann, is_first):
     ann.make("thesis", 20 * MB)
     ann.backup("--to", ann.usb, code=1)
     (ann.docs / "a video").unlink()
-    ann.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    ann.backup("--keep-last", 1, "--acknowledge", code=Exit.FEWER_COPIES)
     ann("target", "sync", "--drop-removed")
     ann.check_recovery()
 
@@ -153,7 +153,7 @@ def test_bin_empty_on_a_full_target_keeps_the_old_version_of_a_file_whose_new_ve
     ann.backup("--to", ann.usb)
     before, ann.capacity = read(ann.docs), ann.used + 1000
     (ann.docs / "large").write_bytes(random.Random(1).randbytes(9 * MB))
-    ann.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    ann.backup("--keep-last", 1, "--acknowledge", code=Exit.FEWER_COPIES)
     assert ann(*EMPTY, "--yes", code=1).last["full"]
     ann.recover(ann.usb)
     assert ann.restored() == before
@@ -236,7 +236,7 @@ def test_a_recovery_from_a_full_disk_that_has_all_files_of_its_last_update_is_he
 def test_the_replacement_of_a_lost_computer_can_free_its_full_disk(ann):
     ann.fill_disk()
     ann.recover(ann.usb, "--replaces", ann("status").last["node"])
-    ann.backup("--keep-last", 1, "--meant", code=Exit.FEWER_COPIES)
+    ann.backup("--keep-last", 1, "--acknowledge", code=Exit.FEWER_COPIES)
     ann("rm", "docs/large")
     assert ann(*EMPTY, "--yes").last["bytes"] > 6 * MB
     ann.check_recovery()
@@ -256,7 +256,7 @@ def test_verifying_takes_back_what_a_full_disk_had_given_up_but_still_has_in_its
 def test_after_verifying_the_status_calls_lost_what_a_full_disk_has_deleted(ann):
     ann.fill_disk()
     ann.make("huge", 12 * MB)
-    ann.backup("--meant", code=Exit.FEWER_COPIES)
+    ann.backup("--acknowledge", code=Exit.FEWER_COPIES)
     ann(*EMPTY, "--yes", code=1)
     ann.recover(ann.usb, "--replaces", ann("status").last["node"], code=Exit.INTEGRITY)
     ann.capacity = None

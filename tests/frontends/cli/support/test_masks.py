@@ -26,8 +26,6 @@ def masker() -> Masker:
         f"node {NODE.hex()[:8]} did not answer when asked for a block",
         "ended a session with tcp://127.0.0.1:4747",
         "capsa.toml is valid.",
-        "ERROR capsa.frontends.http.server: the node no longer answers HTTP",
-        "ERROR capsa.faces.http.server: the node no longer answers HTTP",
     ],
 )
 def test_what_capsa_says_stays(masker: Masker, text: str) -> None:

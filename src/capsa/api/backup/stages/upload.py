@@ -84,7 +84,7 @@ async def _free_local_space(connection: CommandContext, stored_path: str, size: 
 
     Otherwise a full disk would end the backup at its first new file, before it gets to the stored ones.
     """
-    if (room := await ask_room(connection.link)) and room.room <= size:
+    if (await ask_room(connection.link)).room <= size:
         await drop_local_copy(connection, stored_path)
 
 

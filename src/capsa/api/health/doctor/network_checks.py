@@ -35,9 +35,8 @@ from capsa.core.health.status import HealthStatus
 from capsa.core.health.targets import protecting
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import NamedNode
-from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.text.times import show_return_day
-from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
+from capsa.errors import CapsaError, HomeError, HomeInUseError
 from capsa.runtime import TaskGroup
 from capsa.suppression import log_suppressed
 
@@ -114,27 +113,17 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
         # If the members reject this node, the health status already explains why no peer answers.
         if not status.shut_out:
             known, targets = (
-                [_peer(line) for line in others],
+                [_peer(line, status.outdated) for line in others],
                 [one.name for one in protecting(await ask_targets(connection))],
             )
             findings += judge.check_peers(known, copies=facts.copies, owners=facts.owners, targets=targets)
             findings += judge.check_answers(answers.result())
             findings += check_routes(routes.result())
-        findings += judge.check_secret([_display_name(node) for node in await _without_secret(link)])
         findings += await _successions(connection)
         # The time limit is lifted, because counting the files of a large catalog can take long.
         patience.reschedule(None)
         health_status = (await assess(connection, None)).health_status
         return Examination([*findings, *health_status.findings], health_status, await is_standalone(connection))
-
-
-async def _without_secret(link: ControlClient) -> Sequence[NamedNode]:
-    """Return the nodes that cannot take the network's new secret, if there is one and they may still use the old."""
-    try:
-        reply = await link.ask(ChangeSecret(), SecretChanged)
-    except UnknownKindError:
-        return ()
-    return reply.outdated if reply.number and not reply.final else ()
 
 
 async def _successions(connection: CommandContext) -> list[Finding]:
@@ -143,10 +132,7 @@ async def _successions(connection: CommandContext) -> list[Finding]:
     If this owner is the leader, a member should be named to take over. Each lost computer that this computer was
     declared to replace should still have it as its replacement.
     """
-    try:
-        roster = await read_roster(connection.link, connection.home.network)
-    except UnknownKindError:  # the running node is too old to tell
-        return []
+    roster = await read_roster(connection.link, connection.home.network)
     follower = roster.succession.follower is not None
     leads, name = roster.leader == connection.home.owner, roster.device_name
     lost = sorted(roster.failed_replacements(connection.home.node))
@@ -169,11 +155,8 @@ async def _probe_offline_peers(link: ControlClient, others: Sequence[q.PeerLine]
 
 
 async def _routes(link: ControlClient) -> Sequence[q.ProbedNode]:
-    """Return which addresses of the other nodes are reachable; empty if the running node is too old to probe them."""
-    try:
-        return (await link.ask(q.ProbeAddresses(), q.AddressesProbed)).nodes
-    except UnknownKindError:
-        return ()
+    """Return which addresses of the other nodes are reachable."""
+    return (await link.ask(q.ProbeAddresses(), q.AddressesProbed)).nodes
 
 
 async def _probe(link: ControlClient, probes: Sequence[tuple[str, str, bytes]]) -> list[judge.Answer]:
@@ -186,12 +169,17 @@ async def _probe(link: ControlClient, probes: Sequence[tuple[str, str, bytes]]) 
     return [task.result() for task in tasks]
 
 
-def _peer(line: q.PeerLine) -> judge.Peer:
+def _peer(line: q.PeerLine, outdated: Sequence[NamedNode]) -> judge.Peer:
     away = show_return_day(line.away_until) if line.away_until else ""
     return judge.Peer(
-        _display_name(line), line.state, heard=line.seen_seconds_ago >= 0, away=away, resting=is_expected_back(line)
+        _display_name(line),
+        line.state,
+        heard=line.seen_seconds_ago >= 0,
+        away=away,
+        resting=is_expected_back(line),
+        is_outdated=any(one.node == line.node for one in outdated),
     )
 
 
-def _display_name(line: q.PeerLine | NamedNode) -> str:
+def _display_name(line: q.PeerLine) -> str:
     return line.name or format_id(line.node)[:12]

@@ -178,11 +178,10 @@ def check_versions(*, capsa: str, python: str, sqlite: str) -> Finding:
 
 
 def check_node_version(*, node: str, command: str) -> Finding:
-    """Check that a node was restarted after an upgrade. One that does not tell its version is older."""
+    """Check that a node was restarted after an upgrade."""
     if node == command:
         return Finding("node version", Level.OK, "The node runs this version.")
-    runs = f"capsa {node}" if node else "an older version of capsa"
-    return Finding("node version", Level.NOTE, f"The node runs {runs}, and this command is {command}.", _RESTART)
+    return Finding("node version", Level.NOTE, f"The node runs capsa {node}, and this command is {command}.", _RESTART)
 
 
 def _percent(part: int, whole: int) -> int:

@@ -15,7 +15,9 @@ from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.home import listed
 from capsa.core.health.space import SEE_USAGE
 from capsa.core.ids import format_id
+from capsa.core.members.named_nodes import NamedNode
 from capsa.core.text.quantities import count_of
+from capsa.core.text.upgrades import UPGRADE_HINT, describe_outdated
 
 _ADDRESSES = "addresses"
 _PEERS = "peers"
@@ -43,6 +45,8 @@ class Peer(Struct, frozen=True):
     """The day until which the node has announced that it is away; empty if it has not."""
     resting: bool = False
     """Whether the node went offline so recently that it is expected back."""
+    is_outdated: bool = False
+    """Whether the node is refused because its capsa is too old, which another check reports."""
 
 
 class Answer(Struct, frozen=True):
@@ -145,7 +149,8 @@ def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Seq
                 ),
             )
         ]
-    findings = [_check_silence(peers)]
+    supported = [peer for peer in peers if not peer.is_outdated]
+    findings = [_check_silence(supported)] if supported else []
     if len(peers) < copies:
         findings.append(
             Finding(
@@ -292,6 +297,7 @@ def check_node(status: StatusReply, *, refusal: str, now: float, can_go_alone: b
         check_damage(status.damaged, is_in_bucket=status.bucket is not None),
         *check_holders([one.name or format_id(one.node)[:12] for one in status.distrusted], missed=status.missed),
         *check_stalled([one.name or format_id(one.node)[:12] for one in status.stalled]),
+        *check_outdated(status.outdated),
         *check_vanished(status.vanished, status.alive + status.suspect + status.gone),
         *check_floods([one.name or format_id(one.owner)[:12] for one in status.slowed]),
         *check_keys_elsewhere(duplicate=status.duplicate, forks=forks, alarms=status.alarms),
@@ -397,19 +403,9 @@ def check_floods(slowed: Sequence[str]) -> list[Finding]:
     ]
 
 
-def check_secret(outdated: Sequence[str]) -> list[Finding]:
-    """Report nodes (by name) that cannot take the network's new secret."""
-    if not outdated:
-        return []
-    return [
-        Finding(
-            "secret",
-            Level.WARNING,
-            f"The old secret of the network is still in use, since capsa is too old for a new one on: "
-            f"{listed(outdated)}.",
-            "Update capsa there and start its node." + at_terminal("Then run `capsa rotate --finish`."),
-        )
-    ]
+def check_outdated(outdated: Sequence[NamedNode]) -> list[Finding]:
+    """Report the computers that are refused because their capsa is too old."""
+    return [Finding("upgrade", Level.WARNING, describe_outdated(outdated), UPGRADE_HINT)] if outdated else []
 
 
 def check_failure(failure: str, remedy: str = "") -> Finding:

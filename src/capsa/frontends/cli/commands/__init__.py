@@ -107,8 +107,6 @@ USUAL_COMMANDS: Final = ("init", "backup", "status", "snapshots", "restore", "re
 """The commands that `capsa --help` explains. It only names the others, which `capsa help` explains, too."""
 USUAL_OPTIONS: Final = {"backup": ("--to", "--daily", "--exclude", "--local-copy", "--dry-run", "--list", "--stop")}
 """For each command with many options, those that its `--help` explains. `capsa help COMMAND` explains all of them."""
-FORMER_NAMES: Final = {"meant": "acknowledge"}
-"""Names of commands in earlier releases, which still work, and today's name of each."""
 
 POINTERS: Final = {
     "check": "'capsa verify' checks all copies, and 'capsa drill' tests recovery",

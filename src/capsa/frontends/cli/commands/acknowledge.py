@@ -1,7 +1,7 @@
 """`capsa acknowledge`: clear a warning, by confirming that a change was intended or by accepting a loss.
 
 To notice a mass change outside its own backups, the node needs unlocked keys. The command does not ask with `--json`,
-or without a terminal. `meant` is an alias of this command, and `--meant` of the backup option `--acknowledge`.
+or without a terminal.
 
 JSON: `left` (the number of removed or changed files in other folders that are still reported); with `--lost-catalogs`,
 `lost_catalogs[]` (the names of the computers); with `--unreadable-records`, `unreadable_records[]` (their paths within

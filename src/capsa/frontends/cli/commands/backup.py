@@ -193,8 +193,6 @@ def add_options(parser: ArgumentParser) -> None:
     )
     add("--dry-run", action="store_true", help="show what would be stored, without storing anything")
     add("--acknowledge", action="store_true", help="allow an empty folder or a mass change")
-    # Earlier releases had this name for --acknowledge.
-    add("--meant", action="store_true", dest="acknowledge", help=SUPPRESS)
     add("--adopt", action="store_true", help="continue the existing backup of this name from this folder")
     add("--daily", metavar="HH:MM", help="schedule the backup every day at this time")
     add("--every", metavar="TIME", help="schedule the backup at this interval, such as 12h")

@@ -9,8 +9,8 @@ estimated}]`.
 
 - `limit` is the owner's current [quota](settings.md#limits-for-owners) on this computer, and `limited` is true if it
   has been reached.
-- `estimated` is true if one of the owner's computers is offline, not connected, or runs a version that is too old. That
-  computer's figure then comes from its receipts, and lacks the bin and the files of your other computers.
+- `estimated` is true if one of the owner's computers is offline or not connected. That computer's figure then comes
+  from its receipts, and lacks the bin and the files of your other computers.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from capsa.frontends.cli.start import connect_command
 EXPLANATION: Final = (
     "Each computer reports how much it stores for each owner: the encrypted, deduplicated data from all of that "
     "owner's computers, including snapshots and the bin. Both sides therefore see the same figure. For a computer "
-    "that is offline or runs an older version of capsa, the figure is estimated from its storage receipts.\n\n"
+    "that is offline, the figure is estimated from its storage receipts.\n\n"
     "An owner who has reached the quota ('owner_limit' in capsa.toml) cannot store more on this computer. Data that "
     "is already stored is kept."
 )
@@ -36,9 +36,7 @@ EXAMPLES: Final = (
     ("capsa balance", "show how much each member stores for you, and you for them"),
     ("capsa --json balance | jq .kept_for", "print only the number of bytes that this computer stores for others"),
 )
-_ESTIMATED: Final = (
-    "* Estimated without the files of your other computers, because this node is offline or runs an older capsa."
-)
+_ESTIMATED: Final = "* Estimated without the files of your other computers, because this node is offline."
 
 
 async def main(options: Namespace, screen: Screen) -> None:

@@ -14,7 +14,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.errors import UsageError
-from capsa.frontends.cli.commands import FORMER_NAMES, SUMMARIES
+from capsa.frontends.cli.commands import SUMMARIES
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.parser import help_on, suggest_command
 
@@ -38,9 +38,7 @@ def main(options: Namespace, screen: Screen) -> None:
 
 
 def known_command(name: str | None) -> str | None:
-    """Resolve a command's name or former name to its current name; raise `UsageError` for an unknown command."""
-    if name in FORMER_NAMES:
-        return FORMER_NAMES[name]
+    """Return a command's name unchanged, or raise `UsageError` if there is no such command."""
     if name is not None and name not in SUMMARIES:
         raise UsageError(f"There is no command {name!r}.", f"{suggest_command(name)}See 'capsa help'.")
     return name

@@ -42,7 +42,6 @@ from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import show_moment
 from capsa.errors import NoQuorumError, RefusedError, UsageError
 from capsa.frontends.cli.commands.members import member_as_json
-from capsa.frontends.cli.commands.rotate import show_nodes
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.keys.prompts import can_prompt, confirm
 from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
@@ -276,9 +275,6 @@ def _advise_after_theft(screen: Screen, changed: Rotation | None) -> None:
         screen.say("The network's secret was changed before.")
     else:
         screen.say(f"The network has a new secret; {count_of(changed.taken, 'other node')} adopted it immediately.")
-        if changed.outdated:
-            names = show_nodes(changed.outdated)
-            screen.say(f"Update capsa on {names}, then run 'capsa rotate --finish': they still use the old secret.")
     for sentence in _ADVICE:
         screen.say(fill(sentence, _WIDTH, subsequent_indent="  " if sentence.startswith("- ") else ""))
 

@@ -26,7 +26,7 @@ and these fields:
 - `offline[{node, name, seen, blocks, away_until}]`: The offline computers that hold copies of this computer's files.
 - `repair{bytes, seconds}`: The size of the missing copies that this node is sending, and the estimated time.
 - `missed`: The number of blocks that other nodes expect here, but that this node does not have.
-- `waits_for[{node, owner, name}]`: The nodes that must be upgraded before a newer data format can be used.
+- `waits_for[{node, owner, name}]`: The computers that count as offline until their capsa is upgraded.
 - `distrusted[{node, owner, name}]`: The nodes whose copies are not counted, because they keep losing blocks.
 - `refusing[{node, owner, name}]`: The nodes that have no space for this computer's files.
 - `stalled[{node, owner, name}]`: The nodes that answer, but whose disks hang or are very slow.
@@ -161,10 +161,7 @@ def status_lines(report: StatusReport, width: int, *, with_network: bool = True)
         ("no space", _nodes(status.refusing, ": no more space there for your files")),
         ("stalled", _nodes(status.stalled, ": the disk hangs or is very slow")),
         ("slowed", _throttled_members(status.slowed)),
-        (
-            "waits for",
-            _nodes(status.waits_for, " to connect with a current capsa; until then, older formats are used"),
-        ),
+        ("too old", _nodes(status.waits_for, ": capsa must be upgraded there")),
     )
     level = f"{status.health}: " if with_network or status.health != "alone" else ""
     lines = wrap(safe_line(level + status.sentence), width, subsequent_indent="  ")

@@ -3,8 +3,8 @@
 The exit status is 7 if you are not permitted to do what you asked.
 
 JSON: `leader{owner, name}`, `follower{owner, name}` (or null), `witnesses[{owner, name, confirmed, able}]`, `needed`
-(the number of confirmations), `pending`, and `waits_for` (the members whose nodes are too old). A witness is `able` if
-they still have a computer.
+(the number of confirmations), `pending`, and `waits_for` (always empty). A witness is `able` if they still have a
+computer.
 """
 
 from __future__ import annotations
@@ -95,8 +95,6 @@ def explain(state: Successors, me: str) -> list[str]:
             else "They can again once they run 'capsa recover' on a computer."
         )
         lines.append(f"Not able to confirm, without a computer in the network: {_listed(gone)}. {hint}")
-    if state.waits_for:
-        lines.append(f"This takes effect when all nodes of {_listed(state.waits_for)} run this version of capsa.")
     return lines
 
 
@@ -122,5 +120,5 @@ def _as_json(state: Successors) -> Json:
         "witnesses": state.witnesses,
         "needed": state.needed,
         "pending": state.pending,
-        "waits_for": state.waits_for,
+        "waits_for": [],
     }

@@ -149,9 +149,6 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
     if report.unchecked_snapshots:
         unchecked = count_of(report.unchecked_snapshots, "snapshot")
         screen.note(f"{unchecked} could not be checked: no computer that answers has the catalog.")
-    if report.sampled:
-        names = ", ".join(line.name for line in report.sampled)
-        screen.note(f"Only samples were read on {names}: update capsa there to use --deep.")
     if report.lost:
         screen.note("No node has the lost blocks. If you have these files elsewhere, store them again.")
     if report.loss_advice and (report.lost or report.damaged_snapshots):

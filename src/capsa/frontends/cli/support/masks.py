@@ -49,8 +49,6 @@ _TOKEN_MAX: Final = 40
 _VOCABULARY_SOURCES: Final = (
     "api",
     "client",
-    # The logs of earlier releases have these modules' names as logger names.
-    "compat",
     "core",
     "net",
     "node",

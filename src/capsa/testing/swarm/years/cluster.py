@@ -261,10 +261,9 @@ class Cluster(Machines):
             bucket = self.disk_records.buckets[name] = SimBucket(latency_s=0.02)
             member = dataclasses.replace(member, make_node=partial(member.make_node, bucket=bucket))
         self.grid.add(member)
-        if name not in FRIENDS and (self.plan.media or Feature.TARGET in self.plan.features):
-            self.grid.places(name)
         self.grid.change(name, timing=self.timing, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
-        self.grid.change(name, has_page_allowance=Feature.NO_ALLOWANCE not in self.plan.features)
+        if Feature.NO_ALLOWANCE in self.plan.features:
+            self.grid.change(name, page_allowance=0)
         # A real card or invite has the addresses of several members.
         if member.config.bootstrap:
             known = (

@@ -1,1 +1,0 @@
-"""The former packages of `capsa.api`."""

@@ -1,1 +1,0 @@
-"""The name of `capsa.api.schedule` in release 0.2.0."""
