@@ -29,7 +29,7 @@ from capsa.frontends.cli.commands import SUMMARIES
 from capsa.frontends.cli.manual.pages import ENVIRONMENT
 from capsa.frontends.cli.manual.syntax import arguments_of
 from capsa.frontends.cli.parser import parse
-from capsa.frontends.http.app import OPERATIONS
+from capsa.frontends.http.app import PUBLIC_OPERATIONS
 from capsa.node.state.tables import State
 from capsa.stores.tables import schema
 from tools.manual.links import broken_links, find_pages
@@ -281,9 +281,14 @@ def test_the_tables_of_a_home_are_told(
     assert not {name for name in tables if f"`{name}`" not in section}
 
 
-def test_the_manual_lists_all_paths_of_the_http_api() -> None:
+def test_the_manual_lists_all_public_paths_of_the_http_api() -> None:
     [table] = re.findall(
         r"## All requests\n(.*?)\n## ", (ROOT / "docs" / "reference" / "http.md").read_text("utf-8"), re.DOTALL
     )
     told = re.findall(r"`(?:[A-Z]+ )(/[^`]+)`", table)
-    assert sorted(set(told)) == sorted({operation.path.replace(":path", "") for operation in OPERATIONS})
+    assert sorted(set(told)) == sorted({operation.path.replace(":path", "") for operation in PUBLIC_OPERATIONS})
+
+
+def test_the_manual_shows_no_private_request_of_the_web_ui() -> None:
+    pages = (ROOT / "README.md", *(ROOT / "docs").rglob("*.md"))
+    assert not [_where(page) for page in pages if "/api/v1/local" in page.read_text("utf-8")]

@@ -16,7 +16,7 @@ import capsa.api
 import capsa.net
 from capsa.api.results import Copies
 from capsa.frontends.cli.commands import SUMMARIES
-from capsa.frontends.http.app import OPERATIONS
+from capsa.frontends.http.app import PUBLIC_OPERATIONS
 from capsa.frontends.http.openapi import describe_api
 from tools.manual import client_stub, http_api
 from tools.manual.definitions import fields, signature
@@ -79,14 +79,14 @@ def schemas_named_in(description):
 
 
 def test_each_http_request_links_to_its_response_object():
-    for operation, (_, text) in zip(OPERATIONS, split_sections(http_api.requests(), "##"), strict=True):
+    for operation, (_, text) in zip(PUBLIC_OPERATIONS, split_sections(http_api.requests(), "##"), strict=True):
         if operation.returns and operation.method != "HEAD":
             name = operation.returns.__name__
             assert f"[{name}](#{name.lower()})" in text.partition("**Response.**")[2]
 
 
 def test_each_http_response_object_is_documented_once_with_all_its_fields():
-    api = describe_api(OPERATIONS)
+    api = describe_api(PUBLIC_OPERATIONS)
     schemas = api["components"]["schemas"]
     objects = {name for name, schema in schemas.items() if "properties" in schema}
     needed = schemas_named_in([request["responses"] for path in api["paths"].values() for request in path.values()])

@@ -1,4 +1,4 @@
-"""The reference of HTTP requests, from the routes, their docstrings and the OpenAPI description."""
+"""The reference of the public HTTP requests, from the routes, their docstrings and the OpenAPI description."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, Final, TypeAlias, get_args
 
 import msgspec
 
-from capsa.frontends.http.app import OPERATIONS
+from capsa.frontends.http.app import PUBLIC_OPERATIONS
 from capsa.frontends.http.openapi import describe_api
 from capsa.frontends.http.operations import Nothing, Operation
 from capsa.frontends.http.problems import Problem
@@ -26,14 +26,14 @@ def index() -> str:
     """Return a table with a row for each request."""
     rows = [
         (f"[`{_title(operation)}`]({_DETAILS_PAGE}#{slug(_title(operation))})", from_docstring(operation.does))
-        for operation in OPERATIONS
+        for operation in PUBLIC_OPERATIONS
     ]
     return table(("Request", "What it does"), rows)
 
 
 def requests() -> str:
     """Return a section for each request."""
-    return blocks(*map(_request, OPERATIONS))
+    return blocks(*map(_request, PUBLIC_OPERATIONS))
 
 
 def response_objects() -> str:
@@ -44,7 +44,7 @@ def response_objects() -> str:
 
 @cache
 def _openapi() -> Schema:
-    return describe_api(OPERATIONS)
+    return describe_api(PUBLIC_OPERATIONS)
 
 
 def _path(operation: Operation) -> str:
@@ -123,7 +123,7 @@ def _response(operation: Operation, content: Schema) -> str:
 def _response_structs() -> Mapping[str, type[msgspec.Struct]]:
     """Return the structs that a response or an error can contain at any depth, by the names of their schemas."""
     found: dict[str, type[msgspec.Struct]] = {}
-    pending: list[object] = [Problem, *(operation.returns for operation in OPERATIONS)]
+    pending: list[object] = [Problem, *(operation.returns for operation in PUBLIC_OPERATIONS)]
     while pending:
         annotation = pending.pop()
         pending += get_args(annotation)

@@ -1,4 +1,4 @@
-"""The API's description of itself: whole, and valid."""
+"""The API's description of itself: valid, and complete except for the private requests of the web UI."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.frontends.http.conftest import Site
 
 
 @pytest.mark.steady
-def test_every_route_is_described_and_nothing_else(site: Site, tmp_path: Path) -> None:
+def test_every_public_route_is_described_and_nothing_else(site: Site, tmp_path: Path) -> None:
     capsa.create_home(tmp_path / "home", name="Ann", copies=0)
     client = capsa.AsyncClient(tmp_path / "home")
     app = make_app(tmp_path / "home", client, Uploads(client, SystemEntropy())).app
@@ -31,9 +31,17 @@ def test_every_route_is_described_and_nothing_else(site: Site, tmp_path: Path) -
     told = site.ask("GET", "/api/v1/openapi.json").json
     described = {(path, method.upper()) for path, methods in told["paths"].items() for method in methods}
     heads = {(path, "HEAD") for path, method in described if method == "GET"}  # HTTP has them wherever there is a GET
-    assert routes == described | heads
+    assert {(path, method) for path, method in routes if not path.startswith("/api/v1/local/")} == described | heads
     names = [one["operationId"] for methods in told["paths"].values() for one in methods.values()]
     assert len(set(names)) == len(names)
+
+
+@pytest.mark.steady
+def test_the_requests_of_the_web_ui_work_but_are_not_described(site: Site) -> None:
+    assert site.local("GET", "/local/backups").status == 200
+    description = site.ask("GET", "/api/v1/openapi.json").json
+    assert "/api/v1/local" not in str(description)
+    assert "RemedyOutcome" not in description["components"]["schemas"]
 
 
 @pytest.mark.big

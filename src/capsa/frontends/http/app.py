@@ -61,7 +61,7 @@ SESSION_COOKIE: Final = "capsa-session"
 
 async def get_description(call: Call) -> Response:
     """Return the OpenAPI description of this API."""
-    return as_json(describe_api(OPERATIONS))
+    return as_json(describe_api(PUBLIC_OPERATIONS))
 
 
 _SUBJECTS: Final = (
@@ -92,6 +92,8 @@ OPERATIONS: Final[tuple[Operation, ...]] = (
     *(operation for subject in _SUBJECTS for operation in subject.routes),
     Operation("GET", "/api/v1/openapi.json", "Describe this API as OpenAPI 3.1.", get_description, open=True),
 )
+PUBLIC_OPERATIONS: Final = tuple(one for one in OPERATIONS if not one.path.startswith("/api/v1/local/"))
+"""The operations that the OpenAPI description and the manual show. The others are private to the web UI."""
 
 
 def make_app(root: Path, client: AsyncClient, running: Uploads, codes: Sequence[str] = ()) -> Access:

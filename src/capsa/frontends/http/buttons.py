@@ -16,7 +16,7 @@ class Button(Struct, frozen=True):
     link: str = ""
     """The address of the view in which the user does what is advised, such as `#/backups/`."""
     remedy: Remedy | None = None
-    """The action to send to `POST /api/v1/local/remedies`."""
+    """The action that the web UI asks the node to carry out when the button is pressed."""
 
 
 LINKS: Final = {

@@ -7,6 +7,7 @@ from itertools import count
 
 import pytest
 
+from capsa.frontends.http.app import OPERATIONS
 from tests.frontends.cli.inprocess import run_well
 from tests.frontends.http.conftest import Site
 
@@ -61,8 +62,7 @@ def test_a_key_reaches_nothing_outside_its_folder(site):
 
 def test_a_key_serves_no_other_route(site):
     mine, _ = program(site, "--can", "read,add,delete")
-    paths = site.call("GET", "/openapi.json").json["paths"]
-    routes = {(method.upper(), path) for path, methods in paths.items() for method in methods if "/api/" in path}
+    routes = {(one.method, one.path.replace(":path", "")) for one in OPERATIONS if "/api/" in one.path}
     headers = {"Authorization": f"Bearer {mine.token}"}
     open_to_keys = ("files", "files/{key}", "versions/{key}", "copy", "move", "openapi.json")
     for method, path in sorted(routes):
