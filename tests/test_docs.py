@@ -15,7 +15,6 @@ import pytest
 import capsa
 from capsa.api.home.backup_settings import KEEP_SETTINGS
 from capsa.api.home.settings import SETTINGS_FILE, HomeSettings, read_settings
-from capsa.core.control.commands import COMMAND_MESSAGES
 from capsa.core.gossip.quorum import QUORUM_MESSAGES
 from capsa.core.keys import Label
 from capsa.core.members.secrets import SECRET_MESSAGES
@@ -38,7 +37,6 @@ ROOT = Path(__file__).parents[1]
 SOURCE = ROOT / "src" / "capsa"
 ARCHITECTURE = ROOT / "ARCHITECTURE.md"
 PROTOCOL = ROOT / "docs" / "specifications" / "protocol.md"
-CONTROL_SOCKET = ROOT / "docs" / "specifications" / "control-socket.md"
 PEERS = ROOT / "docs" / "specifications" / "peers.md"
 PAGES = find_pages(ROOT)
 COMMON_OPTIONS = {"--help", "--home", "--json", "--quiet", "--version", "--passphrase-file", "--no-passphrase"}
@@ -51,7 +49,7 @@ NODE_MESSAGES = {
     *PUBLICATION_MESSAGES,
     *QUORUM_MESSAGES,
 }
-MESSAGES = sorted({*NODE_MESSAGES, *COMMAND_MESSAGES, *MESH_MESSAGES}, key=lambda message: message.code)
+MESSAGES = sorted({*NODE_MESSAGES, *MESH_MESSAGES}, key=lambda message: message.code)
 
 _CODE = re.compile(r"```.*?```|`[^`\n]*`", re.DOTALL)
 _SHELL = re.compile(r"```sh\n(.*?)```", re.DOTALL)
@@ -116,7 +114,7 @@ def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
 
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)
 def test_the_protocol_lists_every_message_and_its_fields(message: type[Message]) -> None:
-    page = PROTOCOL if message in NODE_MESSAGES else PEERS if message in MESH_MESSAGES else CONTROL_SOCKET
+    page = PROTOCOL if message in NODE_MESSAGES else PEERS
     text = page.read_text("utf-8")
     _, row, fields = text.partition(f"\n| {message.code} | `{message.__name__}` |")
     assert row

@@ -1,6 +1,6 @@
 """The messages between capsa's commands and the local node, over `control.sock`. `commands` lists them all.
 
-docs/specifications/control-socket.md documents each message.
+docs/specifications/control-socket.md describes the socket itself.
 
 May use, of the packages beside it: `bucket`, `catalog`, `copies`, `gossip`, `members`, `peers`.
 """
