@@ -391,7 +391,7 @@ class HomeSettings(Struct, frozen=True):
     """Whether new files are compressed and [packed](../design/how-it-works.md#packs).
 
     `"auto"` waits [until all computers that have to read the files can do
-    so](../guides/upgrade.md#packs-and-older-versions). `"yes"` does not wait. `"no"` turns off packing, and also
+    so](../guides/upgrade.md#which-versions-work-together). `"yes"` does not wait. `"no"` turns off packing, and also
     `compact`. Default: `"auto"`.
     """
     consistency: str | None = None
