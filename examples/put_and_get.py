@@ -1,4 +1,4 @@
-"""Store a file under a key on one node, and fetch it by that key from another: python examples/put_and_get.py"""
+"""Store a file under a path on one node, and fetch it by that path from another: python examples/put_and_get.py"""
 
 import os
 import tempfile
