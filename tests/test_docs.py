@@ -31,7 +31,7 @@ from capsa.frontends.cli.parser import parse
 from capsa.frontends.http.app import PUBLIC_OPERATIONS
 from capsa.node.state.tables import State
 from capsa.stores.tables import schema
-from tools.manual.links import broken_links, find_pages
+from tools.manual.links import broken_links, destination, find_pages, local_links
 
 ROOT = Path(__file__).parents[1]
 SOURCE = ROOT / "src" / "capsa"
@@ -56,7 +56,6 @@ _SHELL = re.compile(r"```sh\n(.*?)```", re.DOTALL)
 _INLINE = re.compile(r"`(capsa (?:--json )?[a-z]+(?: [^`\n…]*)?)`")
 _MAKE = re.compile(r"`make ([^\s`A-Z]+)[^`]*`")
 _TARGET = re.compile(r"^([\w./-]+):", re.MULTILINE)
-_LINK = re.compile(r"\[[^\]]+\]\(([^)\s]+)\)")
 _FIELD = re.compile(r"`(\w+)`")
 _OPTION = re.compile(r"(?<![\w-])--?[a-z][a-z0-9-]*")
 _BRACKETS = re.compile(r"\([^()]*\)")
@@ -156,9 +155,11 @@ def test_no_page_of_the_manual_is_installed_with_the_package() -> None:
     assert not list((ROOT / "src").rglob("*.md"))
 
 
-def test_the_readme_leads_to_every_page() -> None:
-    linked = {target.partition("#")[0] for target in _LINK.findall((ROOT / "README.md").read_text("utf-8"))}
-    assert {_where(page) for page in (ROOT / "docs").rglob("*.md")} <= linked
+def test_the_readme_leads_to_the_contents_and_they_lead_to_every_page() -> None:
+    contents = ROOT / "docs" / "README.md"
+    assert _where(contents) in local_links((ROOT / "README.md").read_text("utf-8"))
+    linked = {destination(contents, link) for link in local_links(contents.read_text("utf-8"))}
+    assert set((ROOT / "docs").rglob("*.md")) - {contents} <= linked
 
 
 @pytest.mark.parametrize("name", list(SUMMARIES))

@@ -7,13 +7,20 @@ import pytest
 from tools.manual.links import broken_links
 from tools.manual.site import build, copy_sources, navigation
 
-README = "# Title\n\n## Manual\n\n| | |\n|---|---|\n| Guides | [Guide](docs/guide.md) |\n"
+README = "# Title\n\n## Manual\n\n[Contents](docs/README.md)\n"
+CONTENTS = "# Contents\n\n## Guides\n\n- [Guide](guide.md)\n"
 GUIDE = "# Guide\n\n## Papers & `a_b.c`\n\n## Twice\n\n## Twice\n\n## Größe\n\n```sh\n# comment\n```\n"
 
 
 @pytest.fixture
 def root(tmp_path):
-    files = {"README.md": README, "docs/guide.md": GUIDE, "src/code.py": "answer = 42\n", "../outside.md": ""}
+    files = {
+        "README.md": README,
+        "docs/README.md": CONTENTS,
+        "docs/guide.md": GUIDE,
+        "src/code.py": "answer = 42\n",
+        "../outside.md": "",
+    }
     for name, text in files.items():
         path = tmp_path / "repository" / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -67,8 +74,9 @@ def test_linked_files_and_folders_become_pages(root, tmp_path):
     assert "code.py" in (tmp_path / "out/source/src.md").read_text()
 
 
-def test_the_navigation_follows_the_readme_and_omits_no_page():
-    pages = ["README.md", "NEW.md", "docs/guide.md"]
-    assert navigation(README, pages) == {"Guides": ["docs/guide.md"], "More": ["NEW.md"]}
-    with pytest.raises(ValueError, match="Manual"):
+def test_the_navigation_follows_the_contents_and_omits_no_page():
+    pages = ["README.md", "CHANGELOG.md", "NEW.md", "docs/README.md", "docs/guide.md"]
+    sections = navigation(f"{CONTENTS}\n## Project\n\n- [Changelog](../CHANGELOG.md)\n", pages)
+    assert sections == {"Guides": ["docs/guide.md"], "Project": ["CHANGELOG.md"], "More": ["NEW.md"]}
+    with pytest.raises(ValueError, match="heading"):
         navigation("# Title", pages)

@@ -6,7 +6,6 @@ page for each source file or folder to which the manual links.
 
 from __future__ import annotations
 
-import re
 import shutil
 import subprocess
 import sys
@@ -17,26 +16,28 @@ from typing import Final
 from tools.manual.links import ROOT, broken_links, destination, find_pages, local_links
 from tools.manual.markup import blocks, fence
 
+_CONTENTS: Final = "docs/README.md"
 _PICTURES: Final = (".png", ".svg", ".jpg")
 _UNLISTED: Final = "---\norphan: true\nnosearch: true\n---"
 """Front matter that keeps a page out of the navigation and the search."""
 _START_PAGE: Final = '<!doctype html><title>capsa</title><meta http-equiv="refresh" content="0; url=README.html">\n'
 
 
-def navigation(readme: str, pages: Sequence[str]) -> dict[str, list[str]]:
-    """Return the pages of each section of the sidebar.
+def navigation(contents: str, pages: Sequence[str]) -> dict[str, list[str]]:
+    """Return the pages of each section of the sidebar, by their paths in the repository.
 
-    The sections are the rows of the table under the README's heading "Manual". Pages that it lacks come last.
+    `contents` is the text of the table of contents, whose headings name the sections. Pages that it lacks come last.
     """
-    remaining = [page for page in pages if page != "README.md"]
+    remaining = [page for page in pages if page not in ("README.md", _CONTENTS)]
     sections: dict[str, list[str]] = {}
-    for title, cell in re.findall(r"^\| ([^|]+) \|(.+)$", readme.partition("\n## Manual\n")[2], re.MULTILINE):
-        for link in local_links(cell):
-            if link in remaining:
-                remaining.remove(link)
-                sections.setdefault(title, []).append(link)
+    for section in contents.split("\n## ")[1:]:
+        title, _, links = section.partition("\n")
+        for link in local_links(links):
+            if (page := destination(Path(_CONTENTS), link).as_posix()) in remaining:
+                remaining.remove(page)
+                sections.setdefault(title, []).append(page)
     if not sections:
-        raise ValueError("The README needs a table of the pages under the heading 'Manual'.")
+        raise ValueError(f"{_CONTENTS} needs a heading for each section, with links to its pages.")
     if remaining:
         sections.setdefault("More", []).extend(remaining)
     return sections
@@ -56,10 +57,10 @@ def copy_sources(root: Path, sources: Path) -> None:
                 _write(sources / "source" / f"{name}.md", blocks(_UNLISTED, f"# `{name}`", _listing(path)).encode())
                 text = text.replace(f"]({link})", f"](/source/{name}.md)")
         if page == root / "README.md":
-            sections = navigation(text, [each.relative_to(root).as_posix() for each in pages])
-            text = blocks(
-                text, _toctree("", ["Overview <self>"]), *map(_toctree, sections, sections.values(), strict=True)
-            )
+            contents = (root / _CONTENTS).read_text("utf-8")
+            sections = navigation(contents, [each.relative_to(root).as_posix() for each in pages])
+            start = _toctree("", ["Overview <self>", _CONTENTS])
+            text = blocks(text, start, *map(_toctree, sections, sections.values(), strict=True))
         _write(sources / page.relative_to(root), text.encode())
 
 
