@@ -15,7 +15,6 @@ import pytest
 import capsa
 from capsa.api.home.backup_settings import KEEP_SETTINGS
 from capsa.api.home.settings import SETTINGS_FILE, HomeSettings, read_settings
-from capsa.core.control.commands import COMMAND_MESSAGES
 from capsa.core.gossip.quorum import QUORUM_MESSAGES
 from capsa.core.keys import Label
 from capsa.core.members.secrets import SECRET_MESSAGES
@@ -29,16 +28,15 @@ from capsa.frontends.cli.commands import SUMMARIES
 from capsa.frontends.cli.manual.pages import ENVIRONMENT
 from capsa.frontends.cli.manual.syntax import arguments_of
 from capsa.frontends.cli.parser import parse
-from capsa.frontends.http.app import OPERATIONS
+from capsa.frontends.http.app import PUBLIC_OPERATIONS
 from capsa.node.state.tables import State
 from capsa.stores.tables import schema
-from tools.manual.links import broken_links, find_pages
+from tools.manual.links import broken_links, destination, find_pages, local_links
 
 ROOT = Path(__file__).parents[1]
 SOURCE = ROOT / "src" / "capsa"
 ARCHITECTURE = ROOT / "ARCHITECTURE.md"
 PROTOCOL = ROOT / "docs" / "specifications" / "protocol.md"
-CONTROL_SOCKET = ROOT / "docs" / "specifications" / "control-socket.md"
 PEERS = ROOT / "docs" / "specifications" / "peers.md"
 PAGES = find_pages(ROOT)
 COMMON_OPTIONS = {"--help", "--home", "--json", "--quiet", "--version", "--passphrase-file", "--no-passphrase"}
@@ -51,14 +49,13 @@ NODE_MESSAGES = {
     *PUBLICATION_MESSAGES,
     *QUORUM_MESSAGES,
 }
-MESSAGES = sorted({*NODE_MESSAGES, *COMMAND_MESSAGES, *MESH_MESSAGES}, key=lambda message: message.code)
+MESSAGES = sorted({*NODE_MESSAGES, *MESH_MESSAGES}, key=lambda message: message.code)
 
 _CODE = re.compile(r"```.*?```|`[^`\n]*`", re.DOTALL)
 _SHELL = re.compile(r"```sh\n(.*?)```", re.DOTALL)
 _INLINE = re.compile(r"`(capsa (?:--json )?[a-z]+(?: [^`\n…]*)?)`")
 _MAKE = re.compile(r"`make ([^\s`A-Z]+)[^`]*`")
 _TARGET = re.compile(r"^([\w./-]+):", re.MULTILINE)
-_LINK = re.compile(r"\[[^\]]+\]\(([^)\s]+)\)")
 _FIELD = re.compile(r"`(\w+)`")
 _OPTION = re.compile(r"(?<![\w-])--?[a-z][a-z0-9-]*")
 _BRACKETS = re.compile(r"\([^()]*\)")
@@ -116,7 +113,7 @@ def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
 
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)
 def test_the_protocol_lists_every_message_and_its_fields(message: type[Message]) -> None:
-    page = PROTOCOL if message in NODE_MESSAGES else PEERS if message in MESH_MESSAGES else CONTROL_SOCKET
+    page = PROTOCOL if message in NODE_MESSAGES else PEERS
     text = page.read_text("utf-8")
     _, row, fields = text.partition(f"\n| {message.code} | `{message.__name__}` |")
     assert row
@@ -158,9 +155,11 @@ def test_no_page_of_the_manual_is_installed_with_the_package() -> None:
     assert not list((ROOT / "src").rglob("*.md"))
 
 
-def test_the_readme_leads_to_every_page() -> None:
-    linked = {target.partition("#")[0] for target in _LINK.findall((ROOT / "README.md").read_text("utf-8"))}
-    assert {_where(page) for page in (ROOT / "docs").rglob("*.md")} <= linked
+def test_the_readme_leads_to_the_contents_and_they_lead_to_every_page() -> None:
+    contents = ROOT / "docs" / "README.md"
+    assert _where(contents) in local_links((ROOT / "README.md").read_text("utf-8"))
+    linked = {destination(contents, link) for link in local_links(contents.read_text("utf-8"))}
+    assert set((ROOT / "docs").rglob("*.md")) - {contents} <= linked
 
 
 @pytest.mark.parametrize("name", list(SUMMARIES))
@@ -281,9 +280,14 @@ def test_the_tables_of_a_home_are_told(
     assert not {name for name in tables if f"`{name}`" not in section}
 
 
-def test_the_manual_lists_all_paths_of_the_http_api() -> None:
+def test_the_manual_lists_all_public_paths_of_the_http_api() -> None:
     [table] = re.findall(
         r"## All requests\n(.*?)\n## ", (ROOT / "docs" / "reference" / "http.md").read_text("utf-8"), re.DOTALL
     )
     told = re.findall(r"`(?:[A-Z]+ )(/[^`]+)`", table)
-    assert sorted(set(told)) == sorted({operation.path.replace(":path", "") for operation in OPERATIONS})
+    assert sorted(set(told)) == sorted({operation.path.replace(":path", "") for operation in PUBLIC_OPERATIONS})
+
+
+def test_the_manual_shows_no_private_request_of_the_web_ui() -> None:
+    pages = (ROOT / "README.md", *(ROOT / "docs").rglob("*.md"))
+    assert not [_where(page) for page in pages if "/api/v1/local" in page.read_text("utf-8")]
