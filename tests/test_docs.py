@@ -15,14 +15,8 @@ import pytest
 import capsa
 from capsa.api.home.backup_settings import KEEP_SETTINGS
 from capsa.api.home.settings import SETTINGS_FILE, HomeSettings, read_settings
-from capsa.core.gossip.quorum import QUORUM_MESSAGES
 from capsa.core.keys import Label
-from capsa.core.members.secrets import SECRET_MESSAGES
-from capsa.core.mesh.messages import MESH_MESSAGES
-from capsa.core.messages import PEER_MESSAGES, Message
-from capsa.core.peers.relays import RELAY_MESSAGES
-from capsa.core.peers.rumours import PROBE_MESSAGES
-from capsa.core.publications import PUBLICATION_MESSAGES
+from capsa.core.messages import Message
 from capsa.errors import CapsaError
 from capsa.frontends.cli.commands import SUMMARIES
 from capsa.frontends.cli.manual.pages import ENVIRONMENT
@@ -31,6 +25,7 @@ from capsa.frontends.cli.parser import parse
 from capsa.frontends.http.app import PUBLIC_OPERATIONS
 from capsa.node.state.tables import State
 from capsa.stores.tables import schema
+from tests.messages import MESH_MESSAGES, PEER_MESSAGES
 from tools.manual.links import broken_links, destination, find_pages, local_links
 
 ROOT = Path(__file__).parents[1]
@@ -41,15 +36,7 @@ PEERS = ROOT / "docs" / "specifications" / "peers.md"
 PAGES = find_pages(ROOT)
 COMMON_OPTIONS = {"--help", "--home", "--json", "--quiet", "--version", "--passphrase-file", "--no-passphrase"}
 """Options that the page on the command line explains once, for all commands."""
-NODE_MESSAGES = {
-    *PEER_MESSAGES,
-    *RELAY_MESSAGES,
-    *PROBE_MESSAGES,
-    *SECRET_MESSAGES,
-    *PUBLICATION_MESSAGES,
-    *QUORUM_MESSAGES,
-}
-MESSAGES = sorted({*NODE_MESSAGES, *MESH_MESSAGES}, key=lambda message: message.code)
+MESSAGES = sorted({*PEER_MESSAGES, *MESH_MESSAGES}, key=lambda message: message.code)
 
 _CODE = re.compile(r"```.*?```|`[^`\n]*`", re.DOTALL)
 _SHELL = re.compile(r"```sh\n(.*?)```", re.DOTALL)
@@ -113,7 +100,7 @@ def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
 
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)
 def test_the_protocol_lists_every_message_and_its_fields(message: type[Message]) -> None:
-    page = PROTOCOL if message in NODE_MESSAGES else PEERS
+    page = PROTOCOL if message in PEER_MESSAGES else PEERS
     text = page.read_text("utf-8")
     _, row, fields = text.partition(f"\n| {message.code} | `{message.__name__}` |")
     assert row

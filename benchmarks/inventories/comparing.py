@@ -16,7 +16,7 @@ from benchmarks.inventories.filling import OWNER
 from benchmarks.telling import mb, tell
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.ids import NodeId
-from capsa.core.messages import PEER_MESSAGES, GetSums, Message
+from capsa.core.messages import GetPartSums, GetSums, Message, PartSums, Sums
 from capsa.core.wire.envelope import Codec, Type
 from capsa.core.wire.frames import HEADER_SIZE
 from capsa.core.wire.records import RECORD_OVERHEAD
@@ -36,7 +36,7 @@ class _Line:
 
     def __init__(self, holder: InventorySums) -> None:
         self._holder = holder
-        self._codec = Codec(PEER_MESSAGES)
+        self._codec = Codec((GetSums, Sums, GetPartSums, PartSums))
         self.sent = 0
 
     async def session(self, node: NodeId) -> _Line:

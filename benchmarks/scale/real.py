@@ -7,7 +7,7 @@ import statistics
 from collections.abc import Callable, Mapping
 
 from benchmarks.scale.measuring import CUT_OFF, CUT_S, QUIET_S, Row
-from capsa.core.control.status import Peers, PeersReply
+from capsa.core.control.status import Peers
 from capsa.node.settings import Timing
 from capsa.testing.world.members import BRISK, Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
@@ -82,7 +82,7 @@ async def _until(grid: Grid, names: list[str], holds: Callable[[States], bool]) 
     async def see(client: SimulatedClient) -> float:
         async with asyncio.timeout(_PATIENCE_S):
             while True:
-                told = await client.link.ask(Peers(), PeersReply)
+                told = await client.link.ask(Peers())
                 if holds({line.node: line.state for line in told.nodes}):
                     return loop.time() - begun
                 await asyncio.sleep(_POLL_S)

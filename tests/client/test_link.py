@@ -8,8 +8,8 @@ from typing import cast
 import pytest
 
 from capsa.client.link import ControlClient
-from capsa.core.control.commands import Done, Greet
-from capsa.core.messages import Message
+from capsa.core.control.commands import Greet
+from capsa.core.messages import Done, Message
 from capsa.errors import LostConnectionError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply
 from capsa.net.session import Session
@@ -43,14 +43,14 @@ def over(line: Line, patience: float) -> ControlClient:
 async def test_patience_begins_when_the_line_breaks() -> None:
     """However long the question was under way."""
     line = Line(losses=1, seconds=0.05)
-    assert await over(line, patience=0.04).ask(Greet(), Done) == Done()
+    assert await over(line, patience=0.04).ask(Greet()) == Done()
     assert line.calls == 2
 
 
 async def test_patience_ends() -> None:
     line = Line(losses=10**9, seconds=0)
     with pytest.raises(LostConnectionError):
-        await over(line, patience=0.0).ask(Greet(), Done)
+        await over(line, patience=0.0).ask(Greet())
     assert line.calls == 1
 
 
@@ -59,14 +59,14 @@ def test_a_node_that_stays_away_is_waited_for_once_until_it_has_answered_again()
         line = Line(losses=10**9, seconds=0)
         link = over(line, patience=30.0)
         with pytest.raises(LostConnectionError):
-            await link.ask(Greet(), Done)
+            await link.ask(Greet())
         line.calls = 0
         with pytest.raises(LostConnectionError):
-            await link.ask(Greet(), Done)
+            await link.ask(Greet())
         assert line.calls == 1
         for losses in (0, 3):
             line.calls, line.losses = 0, losses
-            assert await link.ask(Greet(), Done) == Done()
+            assert await link.ask(Greet()) == Done()
 
     simulate(main, 1)
 
@@ -81,7 +81,7 @@ async def test_of_many_that_wait_for_the_node_one_dials() -> None:
         raise UnreachableError("Nobody is there.")
 
     link = ControlClient(connect, patience=0.0)
-    outcomes = await asyncio.gather(*(link.ask(Greet(), Done) for _ in range(50)), return_exceptions=True)
+    outcomes = await asyncio.gather(*(link.ask(Greet()) for _ in range(50)), return_exceptions=True)
     assert [type(outcome) for outcome in outcomes] == [LostConnectionError] * 50
     assert dials == 1
 
@@ -92,5 +92,5 @@ async def test_an_older_node_is_told_of_in_one_sentence() -> None:
             raise UnknownKindError("This kind of message (170) is not known here.")
 
     with pytest.raises(UnknownKindError, match="The running node is an older version") as caught:
-        await over(Older(losses=0, seconds=0), patience=0.0).ask(Greet(), Done)
+        await over(Older(losses=0, seconds=0), patience=0.0).ask(Greet())
     assert "capsa restart" in caught.value.hint

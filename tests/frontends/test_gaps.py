@@ -16,7 +16,7 @@ from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.web.endpoint import saved_address
 from capsa.core.catalog.chains import new_chain
-from capsa.core.control.members import PublishStatements, StatementsPublished
+from capsa.core.control.members import PublishStatements
 from capsa.core.ids import format_id
 from capsa.errors import IncompleteError, IncompleteWarning
 from capsa.frontends.cli.demo.processes import NodeProcess
@@ -155,7 +155,7 @@ def test_the_id_under_which_a_copied_home_writes_can_be_revoked(tmp_path):
             device, statements = new_chain(
                 home.keys, home.home.network, home.home.node, bytes(32), int(home.clock.now())
             )
-            await home.link.ask(PublishStatements(statements), StatementsPublished)
+            await home.link.ask(PublishStatements(statements))
             return format_id(device)[:12]
 
     capsa.create_home(tmp_path / "home", name="Ann", copies=0)

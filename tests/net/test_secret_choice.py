@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from capsa.core.keys import DeviceKey
-from capsa.core.members.secrets import SECRET_MESSAGES, GetSecrets, Secrets
+from capsa.core.members.secrets import GetSecrets, Secrets, TakeSecret
 from capsa.core.messages import Message, Ping, Pong
 from capsa.errors import NotMemberError
 from capsa.net.base import Transport
@@ -161,7 +161,7 @@ def test_an_old_secret_opens_a_session_that_serves_for_the_newest_alone() -> Non
 
     async def test() -> None:
         transport = Counting()
-        messages = (*MESSAGES, *SECRET_MESSAGES)
+        messages = (*MESSAGES, GetSecrets, TakeSecret)
         near = Pool({"memory": transport}, old, echo, entropy=CountedEntropy("near"), messages=messages)
         far = Pool({"memory": transport}, new, answer, entropy=CountedEntropy("far"), messages=messages)
         async with running(near, far):
@@ -189,7 +189,7 @@ def test_who_is_revoked_between_its_proof_and_its_greeting_gets_no_secret() -> N
 
     async def test() -> None:
         transport = Counting()
-        messages = (*MESSAGES, *SECRET_MESSAGES)
+        messages = (*MESSAGES, GetSecrets, TakeSecret)
         late = Late(device("near"), SECRETS[:2])
         near = Pool({"memory": transport}, late, answer, entropy=CountedEntropy("near"), messages=messages)
         thief = Several(device("far"), SECRETS[1:2])

@@ -16,24 +16,19 @@ from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.features import ABILITIES
-from capsa.core.members.secrets import SECRET_MESSAGES
 from capsa.core.members.statements import NodeRecord, record
 from capsa.core.messages import (
-    PEER_MESSAGES,
     Find,
-    Found,
     GetPart,
     Have,
-    Held,
     Inventory,
     Message,
-    Parts,
     Ping,
     Pong,
+    Request,
     Sync,
 )
-from capsa.core.peers.rumours import PROBE_MESSAGES, ProbePing, ProbePong
-from capsa.core.publications import PUBLICATION_MESSAGES
+from capsa.core.peers.rumours import ProbePing, ProbePong
 from capsa.core.signatures import encode_signed
 from capsa.errors import NotFoundError
 from capsa.net.base import Transport
@@ -43,6 +38,7 @@ from capsa.net.session import Session
 from capsa.net.transports.tcp import TcpTransport
 from capsa.node.state.tables import State
 from capsa.runtime import Lane
+from tests.messages import PEER_MESSAGES
 from tests.node.network import ROOMY, Network
 from tests.node.stubs import first_identity, members_of
 
@@ -66,9 +62,13 @@ class Liar:
         self._state = State(apsw.Connection(":memory:"))
         self._members = members_of(self.config, state=self._state, workers=self._workers)
         identity = first_identity(self.config, self._members, SystemClock())
-        messages = (*PEER_MESSAGES, *SECRET_MESSAGES, *PROBE_MESSAGES, *PUBLICATION_MESSAGES)
         self.pool = Pool(
-            {"tcp": transport}, identity, self._handle, entropy=SystemEntropy(), messages=messages, features=ABILITIES
+            {"tcp": transport},
+            identity,
+            self._handle,
+            entropy=SystemEntropy(),
+            messages=PEER_MESSAGES,
+            features=ABILITIES,
         )
 
     @property
@@ -113,27 +113,25 @@ class Liar:
         """Its session with a running node."""
         return await self.pool.session(self._network.node(name), (self._network.address(name),))
 
-    async def ask[M: Message](self, name: str, message: Message, answer: type[M]) -> M:
+    async def ask[R: Message](self, name: str, message: Request[R]) -> R:
         """What a running node answers to any member; raises what it raises."""
-        reply = await (await self.session(name)).call(message, timeout=10)
-        assert isinstance(reply.body, answer)
-        return reply.body
+        return (await (await self.session(name)).call(message, timeout=10)).body
 
     async def parts(self, name: str) -> list[ClaimPart]:
         """The claim parts on a node."""
-        digests = (await self.ask(name, Inventory(), Parts)).digests
+        digests = (await self.ask(name, Inventory())).digests
         session = await self.session(name)
         replies = [await session.call(GetPart(digest), timeout=10) for digest in digests]
         return [ClaimPart.parse(reply.payload, self.config.network) for reply in replies]
 
     async def held(self, name: str, blocks: list[BlockId]) -> set[BlockId]:
         """Which of these blocks lie on a node."""
-        found = await self.ask(name, Find(tuple(blocks)), Found)
+        found = await self.ask(name, Find(tuple(blocks)))
         return {blocks[index] for index in found.indexes}
 
     async def proven(self, name: str, blocks: list[BlockId]) -> int:
         """How many of these blocks a node gives proofs for."""
-        held = await self.ask(name, Have(tuple(blocks), bytes(16)), Held)
+        held = await self.ask(name, Have(tuple(blocks), bytes(16)))
         return sum(bool(proof) for proof in held.proofs)
 
     async def close(self) -> None:

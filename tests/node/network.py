@@ -23,7 +23,6 @@ from capsa.client.link import ControlClient
 from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.jobs import Job, PutOptions, Stored
 from capsa.client.scan.sources import FileSource
-from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.core.files.pages import Shape
 from capsa.core.health.event_log import Observation
@@ -129,11 +128,11 @@ class Client:
 
     async def alive(self) -> list[str]:
         """Names of the nodes that its node sees alive, itself included."""
-        reply = await self.link.ask(q.Peers(), q.PeersReply)
+        reply = await self.link.ask(q.Peers())
         return sorted(line.name for line in reply.nodes if line.state == "alive")
 
     async def status(self) -> q.StatusReply:
-        return await self.link.ask(q.Status(), q.StatusReply)
+        return await self.link.ask(q.Status())
 
 
 class _Running:
@@ -335,7 +334,7 @@ class Network:
         home, workers, unix = self.home(name), ThreadWorkers(), UnixTransport()
 
         async def reach() -> Session:
-            return await connect(unix, home.socket, c.COMMAND_MESSAGES)
+            return await connect(unix, home.socket)
 
         link = ControlClient(reach)
         owner = Owner(owner_keys(home), home.network, home.node, self._copies if copies is None else copies)
@@ -363,7 +362,7 @@ class Network:
             async with self.client(name) as client:
 
                 async def has_share(client: Client = client) -> bool:
-                    return not (await client.link.ask(q.Unfinished(), q.UnfinishedReply)).refilling
+                    return not (await client.link.ask(q.Unfinished())).refilling
 
                 await until(has_share)
 

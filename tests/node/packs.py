@@ -30,5 +30,5 @@ async def commit(client: Client, part: ClaimPart, *packs: bytes, wait: bool = Tr
     first = part.items[0]
     for pack in packs:
         keep = c.StoreBlocks(first.claim, first.copies, (block_id(pack),), (len(pack),), spread=wait)
-        await client.link.ask(keep, c.Kept, (pack,))
-    return set((await client.link.ask(c.Commit(part.signed, wait=wait), c.Committed)).durable)
+        await client.link.ask(keep, (pack,))
+    return set((await client.link.ask(c.Commit(part.signed, wait=wait))).durable)

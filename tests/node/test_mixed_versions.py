@@ -13,7 +13,7 @@ from blake3 import blake3
 from capsa.core.catalog.heads import Head
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members import statements as st
-from capsa.core.messages import Claim, Claimed, GetPart, Ping, Pong, Put, Release, Released, Sync
+from capsa.core.messages import Claim, GetPart, Ping, Pong, Put, Release, Sync
 from capsa.core.signatures import encode_signed, sign
 from capsa.errors import CapsaError, FormatError, NotMemberError
 from capsa.net.identity import Peer
@@ -44,7 +44,7 @@ async def test_gossip_goes_on_beside_what_a_later_version_says(tmp_path: Path) -
     async with live(tmp_path, "ann bob") as network, lying(network, "eve") as eve:
         said = later_values(network, "eve")
         for name in ("ann", "bob"):
-            await eve.ask(name, said, Sync)
+            await eve.ask(name, said)
         async with network.client("ann") as ann:
             stored = await ann.put(write(tmp_path / "file", noise(20_000)), "file", copies=1)
             assert stored.durable == 2
@@ -54,11 +54,11 @@ async def test_gossip_goes_on_beside_what_a_later_version_says(tmp_path: Path) -
             assert await cid.get(stored, tmp_path / "back") == noise(20_000)
 
         async def all_told() -> bool:
-            reply = await eve.ask("cid", Sync(others=()), Sync)
+            reply = await eve.ask("cid", Sync(others=()))
             return set(said.others or ()) <= {*reply.heads, *reply.records, *(reply.others or ())}
 
         await until(all_told)
-        reply = await eve.ask("cid", Sync(others=()), Sync)
+        reply = await eve.ask("cid", Sync(others=()))
         assert not [head for head in reply.heads if Head.parse(head, eve.config.network).grown]
 
 
@@ -78,7 +78,7 @@ async def test_claims_of_a_later_version_are_kept_as_they_came_and_end_as_others
         await session.call(Put(claim, (name,), (len(block),)), (block,), timeout=10)
         with pytest.raises(FormatError):
             await session.call(Claim(part(3, 0), (0,), nonce), timeout=10)
-        assert (await eve.ask("ann", Claim(part(1, 1), (0,), nonce), Claimed)).missing == ()
+        assert (await eve.ask("ann", Claim(part(1, 1), (0,), nonce))).missing == ()
         assert await eve.session("ann") is session
 
         await network.down("ann")
@@ -89,7 +89,7 @@ async def test_claims_of_a_later_version_are_kept_as_they_came_and_end_as_others
         assert bytes(reply.payload) == part(1, 1)
         assert await eve.proven("ann", [name]) == 1
         release = sign(owner.signing, "release", home, msgspec.msgpack.encode([1, claim, "further"]))
-        await eve.ask("ann", Release(encode_signed(release)), Released)
+        await eve.ask("ann", Release(encode_signed(release)))
         assert await eve.proven("ann", [name]) == 0
 
 
@@ -102,11 +102,11 @@ async def test_the_open_session_of_who_is_put_out_ends_when_that_is_known(tmp_pa
         out = st.revoke(
             network.owner("ann").signing, eve.config.network, subject=network.owner("eve").owner, created=2**40
         )
-        await fay.ask("bob", Sync(statements=(encode_signed(out),)), Sync)
+        await fay.ask("bob", Sync(statements=(encode_signed(out),)))
         for session in sessions:
             await session.wait_closed()
         await _refused(eve, "ann")
-        assert await fay.ask("ann", Ping(), Pong) == Pong()
+        assert await fay.ask("ann", Ping()) == Pong()
 
 
 async def test_a_request_is_judged_by_todays_roster_whatever_the_handshake_said() -> None:
@@ -122,4 +122,4 @@ async def test_a_request_is_judged_by_todays_roster_whatever_the_handshake_said(
 
 async def _refused(liar: Liar, name: str) -> None:
     with pytest.raises(CapsaError):
-        await liar.ask(name, Ping(), Pong)
+        await liar.ask(name, Ping())

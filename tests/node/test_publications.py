@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.catalog.pages import PageRef
-from capsa.core.control.members import PublishStatements, StatementsPublished
+from capsa.core.control.members import PublishStatements
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.members import statements as st
 from capsa.core.messages import Message
@@ -18,7 +18,6 @@ from capsa.core.publications import (
     Folder,
     ListPublications,
     Mark,
-    PublicationList,
     PublicationNames,
     Publications,
     Publish,
@@ -47,11 +46,11 @@ def sign(network: Network, owner: str, *names: str, number: int = 1, device: str
 
 
 async def publish(client: Client, value: SignedPublication) -> PublishReply:
-    return await client.link.ask(Publish(value.signed), PublishReply)
+    return await client.link.ask(Publish(value.signed))
 
 
 async def known(client: Client, *, own: bool = False) -> set[bytes]:
-    return set((await client.link.ask(ListPublications(own=own), PublicationList)).values)
+    return set((await client.link.ask(ListPublications(own=own))).values)
 
 
 async def all_know(network: Network, names: str, *values: SignedPublication) -> None:
@@ -129,7 +128,7 @@ async def test_what_a_revoked_member_published_is_dropped(tmp_path: Path) -> Non
             network.owner("ann").signing, ann.network, subject=network.owner("ben").owner, created=int(time.time()) + 1
         )
         async with network.client("ann") as client:
-            await client.link.ask(PublishStatements((encode_signed(signed),)), StatementsPublished)
+            await client.link.ask(PublishStatements((encode_signed(signed),)))
         await all_know(network, "ann cleo")
 
 

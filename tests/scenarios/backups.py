@@ -18,7 +18,7 @@ from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.scan.sources import Fingerprint
 from capsa.core.backup.settings import BackupSettings
 from capsa.core.catalog.pages import NewPage
-from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.control.commands import EmptyBin
 from capsa.core.files.mirror import NO_MIRROR_LIMIT
 from capsa.core.ids import block_id
 from capsa.core.snapshots.rules import KeepRules
@@ -91,7 +91,7 @@ class Backups(Friends):
         """The bytes that Ben keeps once all bins are emptied."""
         await asyncio.sleep(20)
         for name in ("ann", "ben"):
-            await self.at(name, lambda home: home.link.ask(EmptyBin(), BinEmptied))
+            await self.at(name, lambda home: home.link.ask(EmptyBin()))
         return (await self.at("ben", lambda home: ask_status(home.link))).size_bytes
 
     async def switch_on(self, name):

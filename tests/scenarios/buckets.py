@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.node.app import Node
 from capsa.testing.world.bucket import SimBucket
 from capsa.testing.world.world import simulate
@@ -32,7 +32,7 @@ class Friends:
         return stored.durable
 
     async def status(self, name):
-        return await self.grid.run(name, lambda client: client.link.ask(Status(), StatusReply))
+        return await self.grid.run(name, lambda client: client.link.ask(Status()))
 
     async def check_bucket_alone(self):
         for name in self.grid.members:

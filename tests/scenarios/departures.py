@@ -7,7 +7,7 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from capsa.core.control.status import Holders, HoldersReply
+from capsa.core.control.status import Holders
 from capsa.core.ids import BlockId
 from capsa.testing.swarm.disk_records import DiskRecords
 from capsa.testing.swarm.promises import Promises
@@ -65,7 +65,7 @@ class Members:
         blocks, counts = sorted(self.promises.blocks), Counter[BlockId]()
         ask = Holders(tuple(map(BlockId, blocks)), here_only=True)
         for name in self.here:
-            reply = await self.grid.run(name, lambda client: client.link.ask(ask, HoldersReply))
+            reply = await self.grid.run(name, lambda client: client.link.ask(ask))
             counts.update(BlockId(blocks[index]) for line in reply.nodes for index in line.indexes)
         return counts
 

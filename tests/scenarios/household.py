@@ -23,7 +23,7 @@ from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.api.targets.listing import ask_targets
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.backup.settings import DAY
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.errors import CapsaError
 from capsa.testing.world.homes import connect, create_data_directory
 from capsa.testing.world.members import TIMING, Content, Grid
@@ -137,7 +137,7 @@ class Household:
         self.history.append(Inventory(self.now.files, {}))
 
     async def status(self, at="ann"):
-        return await self.at(at, lambda home: home.link.ask(Status(), StatusReply))
+        return await self.at(at, lambda home: home.link.ask(Status()))
 
     # --- targets
 

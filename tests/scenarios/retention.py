@@ -6,7 +6,7 @@ import asyncio
 
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.claims import make_release
-from capsa.core.control.commands import Done, EndClaims
+from capsa.core.control.commands import EndClaims
 from capsa.testing.world.sources import START
 from tests.scenarios.departures import Members
 from tests.scenarios.removals import claim_of
@@ -23,7 +23,7 @@ async def put_and_release(members: Members) -> set[bytes]:
         bytes(block) for promise in members.promises.claimed() if promise.claim == claim for block in promise.blocks
     }
     note = make_release(ann.keys.signing, members.grid.network, [claim])
-    await members.grid.run("ann", lambda client: client.link.ask(EndClaims(note.signed), Done))
+    await members.grid.run("ann", lambda client: client.link.ask(EndClaims(note.signed)))
     await asyncio.sleep(30)  # the others are told
     return blocks
 

@@ -9,7 +9,7 @@ from capsa.client.compaction.survey import CompactionRules, Survey
 from capsa.client.listings.snapshots import open_snapshot, read_snapshots
 from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.client.snapshots.maker import SnapshotService
-from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.control.commands import EmptyBin
 from capsa.testing.swarm.contents import content
 from capsa.testing.swarm.snapshots.cluster import MemoryNotes
 from capsa.testing.world.members import SHAPE
@@ -33,7 +33,7 @@ async def remove(client, *paths):
 
 async def empty_bin(client):
     await asyncio.sleep(10)  # the command forgets the packs that it has read
-    await client.link.ask(EmptyBin(), BinEmptied)
+    await client.link.ask(EmptyBin())
 
 
 async def compact(client, meanwhile=None, service=None):

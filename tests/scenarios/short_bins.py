@@ -49,8 +49,8 @@ class ShortBinNetwork:
         part = make_part(member.keys.signing, self.grid.network, member.device.node, 0, [item])
 
         async def work(client: SimulatedClient) -> None:
-            await client.link.ask(c.StoreBlocks(claim, self._copies, ids, sizes), c.Kept, blocks)
-            await client.link.ask(c.Commit(part.signed), c.Committed)
+            await client.link.ask(c.StoreBlocks(claim, self._copies, ids, sizes), blocks)
+            await client.link.ask(c.Commit(part.signed))
 
         await self.grid.run(self.home, work)
         return claim
@@ -59,13 +59,13 @@ class ShortBinNetwork:
         note = make_release(self.grid.members[self.home].keys.signing, self.grid.network, claims)
 
         async def work(client: SimulatedClient) -> None:
-            await client.link.ask(c.EndClaims(note.signed), c.Done)
+            await client.link.ask(c.EndClaims(note.signed))
 
         await self.grid.run(self.home, work)
 
     async def empty_bin(self, name: str) -> c.BinEmptied:
         async def work(client: SimulatedClient) -> c.BinEmptied:
-            return await client.link.ask(c.EmptyBin(), c.BinEmptied)
+            return await client.link.ask(c.EmptyBin())
 
         return await self.grid.run(name, work)
 
@@ -74,7 +74,7 @@ class ShortBinNetwork:
         ids = tuple(block_id(block) for block in blocks)
 
         async def work(client: SimulatedClient) -> int:
-            reply = await client.link.ask(q.Holders(ids, here_only=True), q.HoldersReply)
+            reply = await client.link.ask(q.Holders(ids, here_only=True))
             return sum(len(line.indexes) for line in reply.nodes)
 
         return await self.grid.run(name, work)
@@ -87,6 +87,6 @@ class ShortBinNetwork:
         """How many blocks lie in a member's bin."""
 
         async def work(client: SimulatedClient) -> int:
-            return (await client.link.ask(q.MaintenanceStatus(), q.MaintenanceStatusReply)).binned
+            return (await client.link.ask(q.MaintenanceStatus())).binned
 
         return await self.grid.run(name, work)

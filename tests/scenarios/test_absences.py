@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from capsa.core.control.status import Peers, PeersReply
-from capsa.core.peers.absences import Absent, AbsentReply
+from capsa.core.control.status import Peers
+from capsa.core.peers.absences import Absent
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.departures import NAMES, REPAIR_AFTER, Members
@@ -17,7 +17,7 @@ WEEK = 7 * 86400
 
 async def go_away(members: Members, name: str) -> None:
     """Announce a week's absence, and switch the machine off."""
-    reply = await members.grid.run(name, lambda client: client.link.ask(Absent(int(START) + WEEK), AbsentReply))
+    reply = await members.grid.run(name, lambda client: client.link.ask(Absent(int(START) + WEEK)))
     assert reply.told == len(members.here) - 1
     await members.grid.cut_power(name)
 
@@ -42,7 +42,7 @@ def test_others_make_no_copies_for_a_node_that_announced_its_absence(absent: str
         members.grid.start(absent)
         await members.grid.wait_connected()
         await asyncio.sleep(60.0)
-        reply = await members.grid.run("cat", lambda client: client.link.ask(Peers(), PeersReply))
+        reply = await members.grid.run("cat", lambda client: client.link.ask(Peers()))
         assert not any(line.away_until for line in reply.nodes), "a node that runs again is back"
 
     simulate(main, 0)

@@ -9,8 +9,8 @@ import pytest
 
 from capsa.core.bucket.network_state import parse_names
 from capsa.core.claims import make_release
-from capsa.core.control.commands import BinEmptied, Done, EmptyBin, EndClaims
-from capsa.core.control.status import Holders, HoldersReply
+from capsa.core.control.commands import EmptyBin, EndClaims
+from capsa.core.control.status import Holders
 from capsa.stores.bucket.store import BucketStore
 from capsa.testing.world.bucket import RequestFault
 from tests.scenarios.buckets import scenario
@@ -141,7 +141,7 @@ def test_hundreds_of_proofs_come_in_time_from_a_distant_bucket():
     async def main(friends):
         await friends.put("large", 300_000)
         ask = Holders(tuple(friends.promises.blocks))
-        reply = await friends.grid.run("ann", lambda client: client.link.ask(ask, HoldersReply))
+        reply = await friends.grid.run("ann", lambda client: client.link.ask(ask))
         assert len(ask.ids) > 400 and [len(line.indexes) > 400 for line in reply.nodes] == [True] * 3
 
     scenario(main)
@@ -156,11 +156,11 @@ def test_a_rebuilt_node_does_not_fetch_what_it_deleted_from_the_bins_of_others()
         async def release(client):
             claim = (await (await client.files.catalog.contents()).look_up("gone")).current.claim
             note = make_release(grid.members["ann"].keys.signing, grid.network, [claim])
-            await client.link.ask(EndClaims(note.signed), Done)
+            await client.link.ask(EndClaims(note.signed))
 
         await grid.run("ann", release)
         await asyncio.sleep(90)
-        assert (await grid.run("cloud", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks > 20
+        assert (await grid.run("cloud", lambda client: client.link.ask(EmptyBin()))).blocks > 20
         await asyncio.sleep(90)
         await host.stop()
         host.disk.replace("store")

@@ -24,8 +24,8 @@ from capsa.api.view.guard import CatalogContext
 from capsa.client.scan.jobs import PutOptions
 from capsa.client.snapshots.rewind import ThinnedOutError
 from capsa.core.conflicts import conflicting_versions
-from capsa.core.control.commands import BinEmptied, EmptyBin
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.commands import EmptyBin
+from capsa.core.control.status import Status
 from capsa.core.health.files import Safety, Situation, judge_files
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
@@ -126,10 +126,10 @@ def test_a_removal_while_the_writer_is_off_blames_no_disk(in_cluster):
         await servers.command("n1", lambda home: remove(home, "old", version=None, recursive=False, expected=None))
         await servers.settle()
         await grid.cut_power("n1")  # so that the release does not reach the writer
-        await grid.run("n2", lambda client: client.link.ask(EmptyBin(), BinEmptied))
+        await grid.run("n2", lambda client: client.link.ask(EmptyBin()))
         servers.start("n3")
         await servers.settle()
-        assert not (await grid.run("n2", lambda client: client.link.ask(Status(), StatusReply))).missed
+        assert not (await grid.run("n2", lambda client: client.link.ask(Status()))).missed
         answers = await agreed(servers)
         assert (answers.safety, [file.key for file in answers.listed]) == (Safety.SAFE, ["keep"])
 

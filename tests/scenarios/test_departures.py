@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.control.copies import Evict, Evicted
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import lying
 from capsa.testing.world.members import Grid, SimulatedClient
@@ -164,7 +164,7 @@ def test_evict_deletes_an_owners_blocks_only_after_other_nodes_hold_them(seed: i
         ann = members.grid.members["ann"].keys.owner
 
         async def evict(client: SimulatedClient) -> Evicted:
-            return await client.link.ask(Evict((ann,)), Evicted)
+            return await client.link.ask(Evict((ann,)))
 
         def held() -> int:
             return len(members.disk_records.records(members.grid.host("ben")) & members.promises.blocks)
@@ -196,7 +196,7 @@ def test_a_holder_behind_a_router_takes_every_copy_right_after_it_has_taken_an_o
         await grid.gather()
         ann = grid.members["ann"].keys.owner
         for undo in (False, True):
-            await grid.run("ben", lambda client, undo=undo: client.link.ask(Evict((ann,), undo=undo), Evicted))
+            await grid.run("ben", lambda client, undo=undo: client.link.ask(Evict((ann,), undo=undo)))
         for number in range(12):
             await asyncio.sleep(0.2)
             [stored] = (await grid.put("ann", {str(number): b"%d" % number})).values()
@@ -213,10 +213,10 @@ def test_an_owner_who_is_taken_back_gets_missing_copies_soon() -> None:
         grid = Grid(world, NAMES[:3], copies=2)
         await grid.gather()
         ann = grid.members["ann"].keys.owner
-        await grid.run("ben", lambda client: client.link.ask(Evict((ann,)), Evicted))
+        await grid.run("ben", lambda client: client.link.ask(Evict((ann,))))
         stored = await grid.put("ann", {"film": world.rng.randbytes(60_000)})
         assert (stored["film"].durable, stored["film"].wanted) == (2, 3)
-        await grid.run("ben", lambda client: client.link.ask(Evict((ann,), undo=True), Evicted))
+        await grid.run("ben", lambda client: client.link.ask(Evict((ann,), undo=True)))
         await grid.wait_replicated("ann", within=120)
 
     simulate(main, 0)
@@ -273,10 +273,10 @@ def test_a_node_that_evicts_an_owner_whose_home_is_gone_is_trusted_still(seed: i
         await asyncio.sleep(20)
         after, ann = held(), members.grid.members["ann"].keys.owner
         for name in sorted(members.here, key=lambda name: after[name] - before[name])[-2:]:
-            await members.grid.run(name, lambda client: client.link.ask(Evict((ann,)), Evicted))
+            await members.grid.run(name, lambda client: client.link.ask(Evict((ann,))))
         await asyncio.sleep(600)
         for name in members.here:
-            status = await members.grid.run(name, lambda client: client.link.ask(Status(), StatusReply))
+            status = await members.grid.run(name, lambda client: client.link.ask(Status()))
             assert not status.distrusted, name
 
     simulate(main, seed)

@@ -10,8 +10,8 @@ import pytest
 
 from capsa.client.scan.jobs import Job, PutOptions, Stored
 from capsa.core.catalog.heads import Head
-from capsa.core.control.commands import HeadLockTaken, OpenPuts, TakeHeadLock
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.commands import OpenPuts, TakeHeadLock
+from capsa.core.control.status import Status
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, NotFoundError
@@ -38,8 +38,8 @@ async def copied_while_putting(
     async def put(client: SimulatedClient) -> None:
         ask = client.link.ask
 
-        async def noting(message: Message, answer: type[Any], payload: Sequence[Buffer] = ()) -> Any:
-            reply = await ask(message, answer, payload)
+        async def noting(message: Message, payload: Sequence[Buffer] = ()) -> Any:
+            reply = await ask(message, payload)
             if isinstance(message, OpenPuts):
                 copies.append(copy_disk(world, grid.host("ann").disk))
             return reply
@@ -215,11 +215,11 @@ def test_a_home_that_was_put_back_from_an_old_copy_goes_on_above_its_newest_head
         for other in NAMES[1:]:  # far away, so that a command asks before anybody has told anything
             world.network.set_link("ann", other, Link(latency_s=0.2))
         grid.start("ann")
-        taken = await grid.run("ann", lambda client: client.link.ask(TakeHeadLock(), HeadLockTaken))
+        taken = await grid.run("ann", lambda client: client.link.ask(TakeHeadLock()))
         assert taken.sequence > max(Head.parse(head, grid.network).sequence for head in taken.heads) >= 4
         await grid.put("ann", {"after": b"after"})
         assert await listed(grid, "ann") == only(files | {"after": b"after"})
-        status = await grid.run("cat", lambda client: client.link.ask(Status(), StatusReply))
+        status = await grid.run("cat", lambda client: client.link.ask(Status()))
         assert status.forks == 0
 
     simulate(main, seed)

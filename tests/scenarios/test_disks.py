@@ -6,7 +6,7 @@ import errno
 
 import pytest
 
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.testing.world.faults import FOREVER, Operation
 from capsa.testing.world.members import Grid, SimulatedClient
@@ -49,7 +49,7 @@ def test_status_tells_that_the_disk_is_full_while_it_is() -> None:
         disk = grid.host("ann").disk
 
         async def is_full(client: SimulatedClient) -> bool:
-            return (await client.link.ask(Status(), StatusReply)).full
+            return (await client.link.ask(Status())).full
 
         capacity = disk.capacity
         assert not await grid.run("ann", is_full)

@@ -24,7 +24,7 @@ from capsa.client.drill.trial import DrillOptions
 from capsa.client.files.blocks import block_ids
 from capsa.client.gets.reader import FileReader
 from capsa.client.scan.jobs import PutOptions
-from capsa.core.control.commands import Greet, Greeted, KeepKeys, KeysKept
+from capsa.core.control.commands import Greet, KeepKeys
 from capsa.core.drill import Miss, Outcome
 from capsa.core.ids import format_id
 from capsa.core.keys import OwnerKeys
@@ -90,7 +90,7 @@ class Family:
         home = DataDirectory(self.root, self.grid.network, member.keys.owner, member.device.node, name)
 
         async def command(client):
-            facts, workers = await client.link.ask(Greet(), Greeted), client.files.workers
+            facts, workers = await client.link.ask(Greet()), client.files.workers
             return await work(Connection(home, client.link, facts, workers, member.keys, self, self.entropy))
 
         return await self.grid.run(name, command)
@@ -550,7 +550,7 @@ def test_the_node_ends_its_try_when_the_keys_are_locked(family, monkeypatch):
         light = KdfCost(memory_kib=8, passes=1, lanes=1)
         sealed = SealedKeystore.seal(entropy, "secret", owner=connection.home.owner, salt=bytes(16), hardness=light)
         monkeypatch.setattr(DataDirectory, "keystore", lambda home: sealed)
-        await connection.link.ask(KeepKeys(entropy, HOUR), KeysKept)
+        await connection.link.ask(KeepKeys(entropy, HOUR))
         unattended = UnattendedDrill(replace(connection, opened=None), 10**6, 1.0, lambda: True)
         trying = asyncio.create_task(unattended.try_once())
         await asyncio.sleep(100)

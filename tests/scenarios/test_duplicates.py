@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
+from capsa.core.control.status import Peers, Status
 from capsa.errors import RefusedError
 from capsa.testing.world.members import CONTROL_PORT, PEER_PORT, Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
@@ -35,7 +35,7 @@ async def runs_twice(grid: Grid, name: str) -> bool:
     """What the node of a home thinks of it."""
 
     async def ask(client: SimulatedClient) -> bool:
-        return (await client.link.ask(Status(), StatusReply)).duplicate
+        return (await client.link.ask(Status())).duplicate
 
     return await grid.run(name, ask)
 
@@ -55,7 +55,7 @@ async def acquainted(client: SimulatedClient) -> None:
     """Wait until a home's node knows all others, whom it may have to ask for blocks."""
     async with asyncio.timeout(60):
         while True:
-            if len((await client.link.ask(Peers(), PeersReply)).nodes) == len(NAMES):
+            if len((await client.link.ask(Peers())).nodes) == len(NAMES):
                 return
             await asyncio.sleep(0.5)
 

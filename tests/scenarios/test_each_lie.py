@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.net.rpc import HANDLERS_MAX, REQUESTS_MAX
 from capsa.testing.world.loop import VirtualLoop
 from capsa.testing.world.lying.lies import Lie
@@ -79,7 +79,7 @@ def test_a_fork_is_told_of_by_all_who_heard_of_it() -> None:
         deceived = Deceived(world, [Lie.FORKED_HEAD])
         await deceived.live()
         for name in ("ben", "fay"):
-            status = await deceived.grid.run(name, lambda client: client.link.ask(Status(), StatusReply))
+            status = await deceived.grid.run(name, lambda client: client.link.ask(Status()))
             assert status.forks == 1
 
     simulate(main, seed=1)

@@ -20,7 +20,7 @@ async def read_of(grid: Grid, name: str) -> list[str]:
     """The devices whose catalogs a home reads."""
 
     async def work(client: SimulatedClient) -> list[str]:
-        heads = (await client.link.ask(c.Heads(), c.HeadsReply)).heads
+        heads = (await client.link.ask(c.Heads())).heads
         devices = {member.device.node: host for host, member in grid.members.items()}
         return sorted(devices[Head.parse(head, grid.network).device] for head in heads)
 

@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.control.status import Holders, HoldersReply
+from capsa.core.control.status import Holders
 from capsa.core.ids import BlockId
 from capsa.node.copies import audit, orphans
 from capsa.node.storage import Storage
@@ -33,7 +33,7 @@ async def circle_with_files(world: World) -> Grid:
 
 async def holds(grid: Grid, name: str, block: BlockId) -> bool:
     ask = Holders((block,), here_only=True)
-    return bool((await grid.run(name, lambda client: client.link.ask(ask, HoldersReply))).nodes)
+    return bool((await grid.run(name, lambda client: client.link.ask(ask))).nodes)
 
 
 async def lose_one(world: World, grid: Grid, name: str) -> BlockId:

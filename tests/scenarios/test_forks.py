@@ -10,9 +10,9 @@ import pytest
 from capsa.client.commit.folds import MergeBatch
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.members import publish, read_roster
-from capsa.core.catalog.chains import ChainReply, TellChain
-from capsa.core.control.commands import Heads, HeadsReply
-from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
+from capsa.core.catalog.chains import TellChain
+from capsa.core.control.commands import Heads
+from capsa.core.control.status import Peers, Status
 from capsa.core.ids import NodeId
 from capsa.core.members.statements import revoke
 from capsa.errors import NoSpaceError
@@ -30,7 +30,7 @@ OTHERS = ["ben", "cat", "desk"]
 
 async def chain_of(grid: Grid, name: str) -> NodeId:
     """The device whose heads a home signs."""
-    return NodeId((await grid.run(name, lambda client: client.link.ask(TellChain(), ChainReply))).device)
+    return NodeId((await grid.run(name, lambda client: client.link.ask(TellChain()))).device)
 
 
 async def put_by(grid: Grid, name: str, path: str) -> NodeId:
@@ -43,7 +43,7 @@ async def put_by(grid: Grid, name: str, path: str) -> NodeId:
 
 
 async def forks_known(grid: Grid, *names: str) -> list[int]:
-    return [(await grid.run(name, lambda client: client.link.ask(Status(), StatusReply))).forks for name in names]
+    return [(await grid.run(name, lambda client: client.link.ask(Status()))).forks for name in names]
 
 
 async def begin(world: World) -> tuple[Grid, SimDisk]:
@@ -107,7 +107,7 @@ def test_an_old_backup_that_was_used_while_nobody_was_reached_loses_nothing(ther
         assert await forks_known(grid, "ann", *OTHERS) == [0] * 4
         chain = await chain_of(grid, "ann")
         assert chain != grid.members["ann"].device.node
-        peers = (await grid.run("ben", lambda client: client.link.ask(Peers(), PeersReply))).nodes
+        peers = (await grid.run("ben", lambda client: client.link.ask(Peers()))).nodes
         assert len(peers) == 4 and chain not in {line.node for line in peers}
         assert await agree(grid, "ann", "desk") == only(files | {"again": b"again"})
         assert await put_by(grid, "ann", "again") == grid.members["ann"].device.node, "it is a file of this home"
@@ -204,7 +204,7 @@ def test_another_device_keeps_what_both_stored_though_neither_copy_runs_again() 
         assert await forks_known(grid, *OTHERS) == [1] * 3
         assert await listed(grid, "desk") == files
         await grid.put("desk", {"three": b"3"})
-        heads = (await grid.run("desk", lambda client: client.link.ask(Heads(), HeadsReply))).heads
+        heads = (await grid.run("desk", lambda client: client.link.ask(Heads()))).heads
         assert len(heads) == 2, "its own catalog has what the newest of the two lacks"
         assert await listed(grid, "desk") == files | only({"three": b"3"})
 

@@ -11,7 +11,7 @@ from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.pages import fetch_root
-from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.control.commands import EmptyBin
 from capsa.core.ids import format_id
 from capsa.errors import IncompleteError, UnreachableError
 from capsa.node.gossip.gossiper import Gossiper
@@ -172,7 +172,7 @@ def test_a_file_whose_removal_is_hidden_is_stored_anew(revoked):
         assert not (await grid.put("ann", {"thesis": content}))["thesis"].unchanged
         assert (await grid.put("ann", {"thesis": content}))["thesis"].unchanged
         for name in ("ann", "ben"):
-            await grid.run(name, lambda client: client.link.ask(EmptyBin(), BinEmptied))
+            await grid.run(name, lambda client: client.link.ask(EmptyBin()))
         assert await grid.get_path("ann", "thesis") == content
 
     simulate(main, 0)
@@ -286,7 +286,7 @@ def test_the_list_before_a_destroyed_one_is_saved_from_the_bin(leaves_at_once, m
         assert await grid.run("ann", revoke_it) == head  # it is done once
         contents = await grid.run("ann", lambda client: client.files.catalog.contents())
         assert contents.remains == {laptop: {}}  # the released pages are needed no more
-        await grid.run("ben", lambda client: client.link.ask(EmptyBin(), BinEmptied))
+        await grid.run("ben", lambda client: client.link.ask(EmptyBin()))
         await grid.cut_power("ann")
         await settle_again(grid, "third", of="ann", via="ben")
         await recovered(grid, "third")

@@ -21,13 +21,13 @@ pytestmark = pytest.mark.full
 
 async def blocks_here(grid: Grid, name: str) -> int:
     async def ask(client: SimulatedClient) -> int:
-        return (await client.link.ask(q.Status(), q.StatusReply)).blocks
+        return (await client.link.ask(q.Status())).blocks
 
     return await grid.run(name, ask)
 
 
 async def empty_bin(grid: Grid, name: str) -> c.BinEmptied:
-    return await grid.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
+    return await grid.run(name, lambda client: client.link.ask(c.EmptyBin()))
 
 
 def leave_room(grid: Grid, name: str, size: int) -> int:

@@ -15,7 +15,7 @@ from capsa.api.members.revoke import revoke
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.claims import ClaimPart, is_page_claim
 from capsa.core.control.commands import Commit
-from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
+from capsa.core.control.status import Peers, Status
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.errors import NoSpaceError
@@ -302,7 +302,7 @@ def test_a_write_to_a_full_disk_waits_for_space_if_some_can_be_freed(in_cluster,
         if has_emptier_host:
             await cluster.add()
         servers.set_free_space("n1", 0.06)
-        await cluster.grid.run("n1", lambda client: client.link.ask(Status(), StatusReply))
+        await cluster.grid.run("n1", lambda client: client.link.ask(Status()))
         error = await servers.try_command("n1", partial(put, "d"))
         assert error is None if has_emptier_host else isinstance(error, NoSpaceError)
 
@@ -385,7 +385,7 @@ def test_the_copies_for_the_owners_other_hosts_do_not_lower_the_free_capacity_th
     async def story(cluster, servers):
         await cluster.put("n1", "a", size=30_720)
         await servers.settle()
-        peers = await cluster.grid.run("n1", lambda client: client.link.ask(Peers(), PeersReply))
+        peers = await cluster.grid.run("n1", lambda client: client.link.ask(Peers()))
         assert min(line.free for line in peers.nodes) > 60_000
 
     in_cluster(story, capacity=64_000)

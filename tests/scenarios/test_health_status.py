@@ -21,8 +21,8 @@ from capsa.client.needs.offload import FileOffloader
 from capsa.client.scan.jobs import PutOptions
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.catalog.moves import Route
-from capsa.core.control.commands import BinEmptied, EmptyBin, Greet, Greeted, OpenPuts, PutsOpened
-from capsa.core.copies.grades import Grade, GradeClaims, Grades
+from capsa.core.control.commands import EmptyBin, Greet, OpenPuts
+from capsa.core.copies.grades import Grade, GradeClaims
 from capsa.core.members.statements import revoke
 from capsa.core.messages import Find, GetPart, Have
 from capsa.errors import DiskError, LockedError
@@ -55,7 +55,7 @@ class Household:
     async def connect(self, client, name, *, locked=False):
         member, host = self.grid.members[name], self.grid.host(name)
         home = DataDirectory(self.folder, self.grid.network, member.keys.owner, member.device.node, name)
-        facts, keys = await client.link.ask(Greet(), Greeted), None if locked else member.keys
+        facts, keys = await client.link.ask(Greet()), None if locked else member.keys
         return CommandContext(home, client.link, facts, host.workers, keys, host.clock, host.entropy)
 
     async def ask(self, name, *, locked=False):
@@ -162,7 +162,7 @@ def test_it_is_not_green_while_a_put_is_under_way(story):
         await ann.put("ann", "a")
 
         async def begin(client):
-            await client.link.ask(OpenPuts((b"n" * 32,), (bytes(16),)), PutsOpened)
+            await client.link.ask(OpenPuts((b"n" * 32,), (bytes(16),)))
             return await ann.ask("ann"), await ann.ask("ann", locked=True)
 
         assert {one.sentence for one in await ann.grid.run("ann", begin)} == {"Files are being stored."}
@@ -193,7 +193,7 @@ def test_the_files_of_a_lost_computer_are_safe_before_it_is_revoked(story):
 
         async def grade(client):
             large = (await (await client.files.catalog.contents()).look_up("large")).current
-            return await client.link.ask(GradeClaims((large.claim,) * 2, (large.blocks, large.blocks + 1)), Grades)
+            return await client.link.ask(GradeClaims((large.claim,) * 2, (large.blocks, large.blocks + 1)))
 
         assert (await ann.grid.run("new", grade)).grades == (Grade.SAFE, Grade.UNKNOWN)  # as if a part were gone
         await ann.off("new")
@@ -220,7 +220,7 @@ def test_a_claim_that_is_released_while_the_census_catches_up_is_graded_as_relea
             patch.setattr(Census, "catch_up_locally", catch_up_slowly)
             async with asyncio.TaskGroup() as group:
                 question = GradeClaims((file.claim, unknown_claim), (file.blocks, 1))
-                grading = group.create_task(client.link.ask(question, Grades))
+                grading = group.create_task(client.link.ask(question))
                 await waiting.wait()
                 assert [one async for one in client.files.remover.remove(["a"])]
                 caught_up.set()
@@ -342,7 +342,7 @@ def test_open_keys_have_figures_while_no_count_is_due(story):
         await ann.put("ann", "b")
 
         async def begin(client):
-            await client.link.ask(OpenPuts((b"n" * 32,), (bytes(16),)), PutsOpened)
+            await client.link.ask(OpenPuts((b"n" * 32,), (bytes(16),)))
             return await ann.ask("ann")
 
         health = await ann.grid.run("ann", begin)
@@ -374,7 +374,7 @@ def test_a_file_that_was_removed_while_this_computer_was_off_is_not_missed(story
         await ann.off("desktop")
         await ann.grid.run("ann", lambda client: anext(client.files.remover.remove(["goes"])))
         await asyncio.sleep(NOTICED_SECONDS)
-        assert (await ann.grid.run("ben", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks
+        assert (await ann.grid.run("ben", lambda client: client.link.ask(EmptyBin()))).blocks
         await ann.off("ann")
         await ann.on("desktop")
         assert (await ann.grid.run("desktop", lambda client: ask_summary(client.link))).worst is Grade.SAFE

@@ -12,7 +12,6 @@ from capsa.api.health.assessment import ask_health
 from capsa.api.targets.listing import ask_targets
 from capsa.core.control.catalog import FindOldHeads
 from capsa.core.control.targets import Condition
-from capsa.core.messages import OldHeads
 from capsa.core.targets.layout import STATES
 from capsa.core.targets.pacing import REST_SECONDS_MAX
 from capsa.errors import DiskError
@@ -110,7 +109,7 @@ def test_an_unreadable_history_of_the_catalog_is_not_reported_as_empty(tell):
     async def story(ann):
         failure = DiskError("The disk has failed.")
         with mock.patch.object(old_heads.OldHeads, "before", side_effect=failure), pytest.raises(DiskError):
-            await ann.at("ann", lambda home: home.link.ask(FindOldHeads(int(home.clock.now())), OldHeads))
+            await ann.at("ann", lambda home: home.link.ask(FindOldHeads(int(home.clock.now()))))
 
 
 @pytest.mark.parametrize("fault", [None, RequestFault.REFUSED, RequestFault.HANGS])

@@ -19,9 +19,8 @@ from capsa.client.scan.jobs import PutOptions
 from capsa.client.snapshots.renewal import Renewal
 from capsa.core.claims import ClaimItem, is_page_claim
 from capsa.core.control import status as q
-from capsa.core.control.commands import Done
-from capsa.core.control.copies import Evict, Evicted, StopCountingCopies
-from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
+from capsa.core.control.copies import Evict, StopCountingCopies
+from capsa.core.copies.departure import Leave, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.statements import revoke
 from capsa.node.copies.copy_sender import CopySender
 from capsa.node.copies.inheritance import Inheritance
@@ -80,11 +79,11 @@ class Estate:
         self.grid.start(*names)
         await self.grid.wait_connected(*self.running)
 
-    async def ask(self, message, reply, at="laptop"):
-        return await self.grid.run(at, lambda client: client.link.ask(message, reply))
+    async def ask(self, message, at="laptop"):
+        return await self.grid.run(at, lambda client: client.link.ask(message))
 
     async def status(self, at="laptop"):
-        return await self.ask(q.Status(), q.StatusReply, at)
+        return await self.ask(q.Status(), at)
 
     async def copies(self, path="film", at="laptop"):
         versions, home = (await view_of(self.grid, at, path)).versions, self.grid.members[at].device.node
@@ -113,7 +112,7 @@ class Estate:
     async def taken(self, sender=None):
         """The bytes of blocks that all running nodes were sent, by one node or by any."""
         node = sender and self.grid.members[sender].device.node
-        replies = [await self.ask(q.Transfers(), q.TransfersReply, name) for name in self.running]
+        replies = [await self.ask(q.Transfers(), name) for name in self.running]
         return sum(line.taken_size for reply in replies for line in reply.nodes if node in (None, line.node))
 
     async def is_quiet(self):
@@ -154,14 +153,14 @@ def test_a_remaining_computer_makes_the_missing_copy_on_its_own_disk_and_uploads
         assert (report.files, report.missing, report.wanted) == (2, 0, 2)
         stored = await estate.grid.put("laptop", estate.files)
         assert [(one.unchanged, one.durable, one.wanted) for one in stored.values()] == [(True, 2, 2)] * 2
-        [ben] = (await estate.ask(q.Balance(), q.BalanceReply)).owners
+        [ben] = (await estate.ask(q.Balance())).owners
         assert ben.kept_by > FILM
         assert await estate.taken("laptop") == 0
 
         await estate.grid.host("ben").stop()
         await estate.grid.host("laptop").restart()
         assert await estate.grid.get_path("laptop", "film") == estate.files["film"]
-        assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
+        assert not (await estate.ask(q.Unfinished())).unasked
 
 
 @pytest.mark.full
@@ -238,9 +237,9 @@ def test_two_remaining_computers_that_leave_at_once_do_not_count_on_each_other()
         await estate.grid.cut_power("ben")
         await asyncio.sleep(QUICK.repair_after + 20)
         assert [await estate.counts(at=name) for name in remaining] == [(2, 2, "here")] * 2
-        await asyncio.gather(*(estate.ask(Leave(LeaveStep.BEGIN), LeaveReply, name) for name in remaining))
+        await asyncio.gather(*(estate.ask(Leave(LeaveStep.BEGIN), name) for name in remaining))
         await asyncio.sleep(SETTLED)
-        readiness = [judge_readiness(await estate.ask(Leave(LeaveStep.ASK), LeaveReply, name)) for name in remaining]
+        readiness = [judge_readiness(await estate.ask(Leave(LeaveStep.ASK), name)) for name in remaining]
         assert readiness != [Readiness.READY] * 2
 
 
@@ -252,11 +251,11 @@ def test_a_holder_that_evicts_the_owner_is_not_accused_or_sent_it_again():
         await estate.revoke()
         await asyncio.sleep(SETTLED)
         assert (await estate.offload(undo=True)).error is None
-        evicted = await estate.ask(Evict((estate.grid.members["ann"].keys.owner,)), Evicted, "ben")
+        evicted = await estate.ask(Evict((estate.grid.members["ann"].keys.owner,)), "ben")
         assert evicted.owners[0].size_bytes
         await asyncio.sleep(SETTLED)
         assert await estate.is_quiet()
-        assert not (await estate.ask(Evict(()), Evicted, "ben")).owners[0].size_bytes
+        assert not (await estate.ask(Evict(()), "ben")).owners[0].size_bytes
         assert (await estate.verify()).missing == 0
 
 
@@ -273,7 +272,7 @@ def test_a_member_that_was_off_is_named_and_asked_when_it_is_back():
         await estate.revoke()
         await estate.grid.host("laptop").restart()
         await asyncio.sleep(5)
-        work = await estate.ask(q.Unfinished(), q.UnfinishedReply)
+        work = await estate.ask(q.Unfinished())
         assert (work.inheriting, [line.name for line in work.unasked]) == (False, ["ben"])
         home = estate.grid.members["laptop"].device.node
         [found] = await estate.grid.run("laptop", lambda client: ask_copies(client.link, late.versions, home=home))
@@ -282,7 +281,7 @@ def test_a_member_that_was_off_is_named_and_asked_when_it_is_back():
 
         await estate.start("ben")
         await asyncio.sleep(10)
-        assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
+        assert not (await estate.ask(q.Unfinished())).unasked
         assert [(await estate.counts(path))[:2] for path in ("film", "late")] == [(2, 2)] * 2
         assert (await estate.copies("late")).counted
 
@@ -309,7 +308,7 @@ def test_a_claim_that_was_disregarded_counts_again_when_a_member_is_back():
         await estate.add(capacity=0)
         await estate.grid.host("cat").stop()
         await estate.revoke()
-        await estate.ask(StopCountingCopies((await claim_of(estate.grid, "laptop", "film"),)), Done)
+        await estate.ask(StopCountingCopies((await claim_of(estate.grid, "laptop", "film"),)))
         await estate.start("cat")
         await asyncio.sleep(10)
         assert (await estate.copies()).counted
@@ -343,7 +342,7 @@ def test_a_remaining_computer_that_starts_with_members_still_to_ask_does_not_say
         estate.world.network.narrow("ben", ["laptop"], 5000)
         estate.grid.start("laptop")
         await estate.grid.run("laptop", lambda client: wait_for_inheritance(client.link))
-        assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
+        assert not (await estate.ask(q.Unfinished())).unasked
 
 
 @pytest.mark.full
@@ -625,7 +624,7 @@ def test_a_holder_that_evicts_an_owner_hands_on_the_claims_of_snapshots_with_tho
         await grid.run("ann", lambda client: snapshots_of(client).make())
         grid.add(grid.newcomer("cat", grid.invite(), via="ann"))
         await estate.start("cat")
-        await estate.ask(Evict((grid.members["ann"].keys.owner,)), Evicted, "ben")
+        await estate.ask(Evict((grid.members["ann"].keys.owner,)), "ben")
         await asyncio.sleep(10)
         await grid.host("ann").stop()
         await grid.host("cat").stop()
@@ -646,7 +645,7 @@ def test_a_holder_keeps_a_snapshots_blocks_while_the_one_that_has_the_files_refu
         await grid.run("ann", lambda client: snapshots_of(client).make())
         grid.change("cat", capacity=1)
         await estate.start("cat")
-        await estate.ask(Evict((grid.members["ann"].keys.owner,)), Evicted, "ben")
+        await estate.ask(Evict((grid.members["ann"].keys.owner,)), "ben")
         await asyncio.sleep(10)
         for name in estate.running:
             await grid.host(name).stop()

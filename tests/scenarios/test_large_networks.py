@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client.members import publish
-from capsa.core.control.status import Peers, PeersReply
+from capsa.core.control.status import Peers
 from capsa.core.members.statements import revoke
 from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.sources import START
@@ -26,7 +26,7 @@ async def agree(grid: Grid, names: list[str]) -> None:
 
     async def see(client: SimulatedClient) -> None:
         while True:
-            reply = await client.link.ask(Peers(), PeersReply)
+            reply = await client.link.ask(Peers())
             if {line.node for line in reply.nodes if line.state == "alive"} == here:
                 return
             await asyncio.sleep(2)

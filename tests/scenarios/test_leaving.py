@@ -8,7 +8,7 @@ import pytest
 
 from capsa.client.members import read_roster
 from capsa.core.claims import make_release
-from capsa.core.control.commands import Done, EndClaims
+from capsa.core.control.commands import EndClaims
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.statements import revoke
 from capsa.core.signatures import encode_signed
@@ -24,7 +24,7 @@ from tests.scenarios.retention import held, put_and_release
 async def ask(
     members: Members, step: LeaveStep = LeaveStep.ASK, revocation: bytes = b"", *, name: str = "ben"
 ) -> LeaveReply:
-    return await members.grid.run(name, lambda client: client.link.ask(Leave(step, revocation), LeaveReply))
+    return await members.grid.run(name, lambda client: client.link.ask(Leave(step, revocation)))
 
 
 async def ready(members: Members, name: str) -> None:
@@ -161,7 +161,7 @@ def test_a_release_that_a_node_has_missed_does_not_keep_it_from_leaving(monkeypa
             PendingReleases, "_deliver_to", lambda self, node: asyncio.sleep(0) if node == ben else deliver(self, node)
         )
         note = make_release(grid.members["ann"].keys.signing, grid.network, [await claim_of(grid, "ann", "film")])
-        await grid.run("ann", lambda client: client.link.ask(EndClaims(note.signed), Done))
+        await grid.run("ann", lambda client: client.link.ask(EndClaims(note.signed)))
         await asyncio.sleep(30)
         await ask(members, LeaveStep.BEGIN)
         async with asyncio.timeout(REPAIRED_SECONDS):

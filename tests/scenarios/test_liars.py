@@ -10,7 +10,7 @@ from collections.abc import Collection
 
 import pytest
 
-from capsa.core.control.status import Holders, HoldersReply
+from capsa.core.control.status import Holders
 from capsa.errors import CapsaError
 from capsa.testing.world.inspection import holdings, lose_store
 from capsa.testing.world.lying.lies import Lie
@@ -84,7 +84,7 @@ def test_who_cannot_prove_to_hold_a_block_is_not_told_of_as_a_holder(seed: int) 
         stored = await grid.put("ann", {"key": b"content"})
         cap = stored["key"].cap
         assert cap is not None
-        reply = await grid.run("ann", lambda client: client.link.ask(Holders((cap.root,)), HoldersReply))
+        reply = await grid.run("ann", lambda client: client.link.ask(Holders((cap.root,))))
         nodes = {line.node for line in reply.nodes}
         holding = set()
         for name in ["ann", "ben", *LIARS]:  # a liar may have fetched the block by itself, to make a lost copy again

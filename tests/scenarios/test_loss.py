@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client.scan.jobs import PutOptions, Stored
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.errors import NotFoundError, UnreachableError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.members.membership import Members
@@ -256,7 +256,7 @@ def test_a_holder_that_was_too_slow_for_a_moment_gets_all_that_was_put_meanwhile
             await grid.put("ann", {f"{number}": world.rng.randbytes(1_000)})
         ann.lag_seconds = 0.0
         await asyncio.sleep(5 * TIMING.transfer)
-        status = await grid.run("ann", lambda client: client.link.ask(Status(), StatusReply))
+        status = await grid.run("ann", lambda client: client.link.ask(Status()))
         assert status.underreplicated == 0
 
     simulate(main, seed)

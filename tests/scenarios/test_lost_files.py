@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.errors import DiskError
 from capsa.testing.world.members import Grid
 from capsa.testing.world.world import simulate
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.full
 
 
 async def status_of(grid, name):
-    return await grid.run(name, lambda client: client.link.ask(Status(), StatusReply))
+    return await grid.run(name, lambda client: client.link.ask(Status()))
 
 
 async def restart(grid, name):

@@ -162,4 +162,4 @@ async def keeps_dialling(world: World, source: str, target: str) -> bool:
 
 
 async def greet(client: SimulatedClient) -> Greeted:
-    return await client.link.ask(Greet(), Greeted)
+    return await client.link.ask(Greet())

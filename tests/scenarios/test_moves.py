@@ -12,7 +12,7 @@ from capsa.client.needs.offload import FileOffloader
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.catalog.moves import Route
 from capsa.core.control import commands as c
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.core.encryption import unseal
 from capsa.core.files.pages import parse_root
 from capsa.core.files.tree import seal_page
@@ -53,7 +53,7 @@ async def gathered(world, names="ann ben cat", *, copies=1, laptop=False):
 async def empty_bins(grid):
     await asyncio.sleep(10)  # releases have arrived
     for name in grid.members:
-        await grid.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
+        await grid.run(name, lambda client: client.link.ask(c.EmptyBin()))
 
 
 async def look(grid, path, name="ann"):
@@ -69,7 +69,7 @@ async def look(grid, path, name="ann"):
 
 
 async def sizes(grid):
-    told = [await grid.run(name, lambda client: client.link.ask(Status(), StatusReply)) for name in grid.members]
+    told = [await grid.run(name, lambda client: client.link.ask(Status())) for name in grid.members]
     return [one.size_bytes for one in told]
 
 
@@ -159,7 +159,7 @@ def test_a_holder_that_is_off_keeps_its_copy_until_the_new_claim_has_all():
         await grid.cut_power("cat")
         [moved] = await grid.run("ann", carrying("a", "b"))
         assert (moved.stored.durable, moved.stored.wanted) == (2, 3)
-        kept = await grid.run("ann", lambda client: client.link.ask(c.Copies((claim,)), c.CopiesReply))
+        kept = await grid.run("ann", lambda client: client.link.ask(c.Copies((claim,))))
         assert kept.durable == (3,)
         grid.start("cat")
         await grid.wait_replicated("ann", within=120)

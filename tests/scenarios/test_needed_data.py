@@ -48,11 +48,11 @@ from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.settings import read_settings_records, write_settings_record
 from capsa.core.backup.records import VERSION, SettingsRecord
 from capsa.core.backup.settings import BackupSettings
-from capsa.core.catalog.chains import ChainReply, TellChain
+from capsa.core.catalog.chains import TellChain
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.scan import PathRange
-from capsa.core.control.catalog import DescribeDevice, DeviceReport
-from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.control.catalog import DescribeDevice
+from capsa.core.control.commands import EmptyBin
 from capsa.core.files.caps import parse_cap
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import block_id, format_id
@@ -611,7 +611,7 @@ def test_an_old_disk_image_that_was_used_offline_goes_on_while_a_holder_is_away(
         for name in ("one", "two"):
             await net.grid.put("ann", {name: b"1"})
         await net.held_by_ben()  # the pages of all but the newest head leave the bins
-        await net.at("cat", lambda home: home.link.ask(EmptyBin(), BinEmptied))
+        await net.at("cat", lambda home: home.link.ask(EmptyBin()))
         await net.switch_off("ann")
         await net.switch_off("cat")
         net.grid.host("ann").disk = image
@@ -647,12 +647,12 @@ def test_the_chain_of_a_forked_computer_is_revoked_with_it(among):
         await fork(1)
         await net.put("ann", "joined", 3000)
         await fork(2)
-        chain = (await net.at("ann", lambda home: home.link.ask(TellChain(), ChainReply))).device
+        chain = (await net.at("ann", lambda home: home.link.ask(TellChain()))).device
         assert format_id(chain) != net.node("ann")
         await net.add("laptop", of="ann")
 
         async def is_revoked(home):
-            return (await home.link.ask(DescribeDevice(chain), DeviceReport)).revoked
+            return (await home.link.ask(DescribeDevice(chain))).revoked
 
         assert not await net.at("laptop", is_revoked)
         await net.switch_off("ann")

@@ -12,7 +12,7 @@ from capsa.api.space.reclamation import plan_reclamation, reclaim
 from capsa.client.scan.sources import Fingerprint
 from capsa.core.backup.settings import DAY
 from capsa.core.claims import make_release
-from capsa.core.control.commands import BinEmptied, Done, EmptyBin, EndClaims
+from capsa.core.control.commands import EmptyBin, EndClaims
 from capsa.core.health.space import Use
 from capsa.node.copies.orphans import OrphanRepair
 from capsa.node.store.refill import Refiller
@@ -174,7 +174,7 @@ def test_a_new_friend_gets_a_released_file_for_as_long_as_it_is_retained(tell, m
         await ann.put("film", size=FILM, retain_until=int(START) + 2 * DAY)
         claim = await claim_of(ann.grid, "ann", "film")
         note = make_release(ann.grid.members["ann"].keys.signing, ann.grid.network, [claim])
-        await ann.at("ann", lambda home: home.link.ask(EndClaims(note.signed), Done))
+        await ann.at("ann", lambda home: home.link.ask(EndClaims(note.signed)))
         ann.pass_days(days_later)
         await ann.invite("ben")
         assert (await stored_size(ann, "ben") > FILM) == is_sent
@@ -270,7 +270,7 @@ def test_a_new_friend_frees_the_blocks_that_a_file_shared_with_one_removed_befor
         await asyncio.sleep(SETTLE_SECONDS)
         await ann.remove("copy of the film")
         await asyncio.sleep(SETTLE_SECONDS)
-        await ann.at("ben", lambda home: home.link.ask(EmptyBin(), BinEmptied))
+        await ann.at("ben", lambda home: home.link.ask(EmptyBin()))
         assert await stored_size(ann, "ben") < FILM / 2
 
 
@@ -289,5 +289,5 @@ def test_a_snapshot_forgotten_while_all_members_are_offline_is_released_at_a_new
         await asyncio.sleep(SETTLE_SECONDS)
         await ann.snapshot()
         await asyncio.sleep(SETTLE_SECONDS)
-        await ann.at("cat", lambda home: home.link.ask(EmptyBin(), BinEmptied))
+        await ann.at("cat", lambda home: home.link.ask(EmptyBin()))
         assert await stored_size(ann, "cat") < FILM / 2

@@ -21,7 +21,7 @@ NAMES = ["ann", "ben", "cat", "dan", "eve"]
 
 
 async def status(grid: Grid, name: str = "ann") -> StatusReply:
-    return await grid.run(name, lambda client: client.link.ask(Status(), StatusReply))
+    return await grid.run(name, lambda client: client.link.ask(Status()))
 
 
 async def verify(grid: Grid, *, deep: bool = False, repair: bool = False) -> CopyReport:
@@ -165,10 +165,10 @@ def test_an_owner_who_is_evicted_elsewhere_loses_no_copy_of_what_is_offloaded(
         ann = grid.members["ann"].keys.owner
 
         async def evict(client: SimulatedClient) -> Evicted:
-            return await client.link.ask(Evict((ann,)), Evicted)
+            return await client.link.ask(Evict((ann,)))
 
         async def is_left(name: str) -> bool:
-            reply = await grid.run(name, lambda client: client.link.ask(Evict(), Evicted))
+            reply = await grid.run(name, lambda client: client.link.ask(Evict()))
             return reply.owners[0].size_bytes > 0
 
         async with asyncio.timeout(400):

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copies, copy_disk, holdings
 from capsa.testing.world.members import Grid
@@ -42,7 +42,7 @@ async def restore(grid: Grid, backup: SimDisk, seconds: float) -> None:
     grid.host("ann").disk = backup
     grid.start("ann")
     await asyncio.sleep(seconds)
-    assert not (await grid.run("ann", lambda client: client.link.ask(Status(), StatusReply))).underreplicated
+    assert not (await grid.run("ann", lambda client: client.link.ask(Status()))).underreplicated
 
 
 async def stop(grid: Grid) -> None:

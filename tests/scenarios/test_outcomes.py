@@ -13,8 +13,8 @@ from capsa.client.scan.jobs import ignore_progress
 from capsa.core.catalog.labels import Labels
 from capsa.core.claims import make_release
 from capsa.core.control.claims import Adopt
-from capsa.core.control.commands import Commit, Done, EndClaims, PublishHead, Stage, StoreBlocks
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.commands import Commit, EndClaims, PublishHead, Stage, StoreBlocks
+from capsa.core.control.status import Status
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.node.members.membership import Members
 from capsa.runtime import loop_time
@@ -263,7 +263,7 @@ def test_a_folder_that_takes_the_place_of_another_has_only_its_own_files(tmp_pat
 
 async def held_by_bob(street):
     await asyncio.sleep(60)
-    return (await street.grid.run("bob", lambda client: client.link.ask(Status(), StatusReply))).size_bytes
+    return (await street.grid.run("bob", lambda client: client.link.ask(Status()))).size_bytes
 
 
 async def cut_off():
@@ -302,7 +302,7 @@ def test_another_member_cannot_abandon_an_upload(tmp_path):
             upload = await program.uploads.begin(view, "b/k", (), 0, None)
             part = await program.uploads.add_part(view, upload, 1, pieces_of(noise(3 << 20)), len, Labels)
             note = make_release(grid.members["bob"].keys.signing, grid.network, [upload.claim])
-            await grid.run("bob", lambda client: client.link.ask(EndClaims(note.signed), Done))
+            await grid.run("bob", lambda client: client.link.ask(EndClaims(note.signed)))
             await asyncio.sleep(10)
             await program.uploads.complete(await program.view(), upload, [part], Labels(), None)
             assert await program.history("b/k") == [noise(3 << 20)]

@@ -7,7 +7,7 @@ from collections import Counter
 
 import pytest
 
-from capsa.core.control.status import Balance, BalanceLine, BalanceReply, Status, StatusReply
+from capsa.core.control.status import Balance, BalanceLine, Status
 from capsa.node.store import page_allowance
 from capsa.testing.world.members import Grid
 from capsa.testing.world.world import World, simulate
@@ -31,13 +31,13 @@ def _no_allowance(monkeypatch):
 
 async def line_of(grid: Grid, owner: str, *, at: str) -> BalanceLine:
     """What a node tells of an owner."""
-    reply = await grid.run(at, lambda client: client.link.ask(Balance(), BalanceReply))
+    reply = await grid.run(at, lambda client: client.link.ask(Balance()))
     return next(line for line in reply.owners if line.owner == grid.members[owner].keys.owner)
 
 
 async def refusing(grid: Grid, name: str) -> set[str]:
     """The nodes that keep no more for a member, as its own node tells."""
-    reply = await grid.run(name, lambda client: client.link.ask(Status(), StatusReply))
+    reply = await grid.run(name, lambda client: client.link.ask(Status()))
     return {one.name for one in reply.refusing}
 
 

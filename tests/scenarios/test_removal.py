@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capsa.client.commit.removal import Removed
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.catalog.heads import Head
-from capsa.core.control.commands import Copies, CopiesReply
+from capsa.core.control.commands import Copies
 from capsa.core.ids import ClaimId
 from capsa.errors import CapsaError, LostConnectionError, NotFoundError
 from capsa.node.state.tables import State
@@ -175,7 +175,7 @@ def test_what_another_device_removes_is_not_short_any_more() -> None:
         claim = await claim_of(grid, "ann", "sea")
 
         async def short(client: SimulatedClient) -> bool:
-            return (await client.link.ask(Copies((claim,)), CopiesReply)).wanted != (0,)
+            return (await client.link.ask(Copies((claim,)))).wanted != (0,)
 
         assert await grid.run("ann", short)
         await asyncio.sleep(5)

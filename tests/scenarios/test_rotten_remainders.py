@@ -15,7 +15,7 @@ from capsa.api.network_change.going_alone import secure_own_data
 from capsa.api.targets.tasks import remove_target
 from capsa.client.files.blocks import block_ids
 from capsa.client.needs.offload import FileOffloader
-from capsa.core.control.targets import AddTarget, TargetAdded
+from capsa.core.control.targets import AddTarget
 from capsa.core.ids import block_id
 from capsa.core.targets.state import state_key
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
@@ -35,7 +35,7 @@ async def offload_film(home, *, undo=False):
 
 
 async def add_drive_without_parity(home):
-    await home.link.ask(AddTarget(address_of(USB), state_key(home.keys), in_its_place=True, parity=False), TargetAdded)
+    await home.link.ask(AddTarget(address_of(USB), state_key(home.keys), in_its_place=True, parity=False))
 
 
 class Film(Household):

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from capsa.core.control.commands import Fetch, HeadLockTaken, Kept, StoreBlocks, TakeHeadLock
+from capsa.core.control.commands import Fetch, StoreBlocks, TakeHeadLock
 from capsa.core.ids import block_id
 from capsa.errors import DeadlineError
 from capsa.testing.world.members import TIMING, Grid, SimulatedClient
@@ -104,7 +104,7 @@ def test_bulk_is_waited_for_while_it_moves_and_no_longer() -> None:
         fetch = Fetch(block_id(data))
 
         async def work(client: SimulatedClient) -> None:
-            await client.link.ask(StoreBlocks(bytes(16), 0, (fetch.id,), (len(data),)), Kept, [data])
+            await client.link.ask(StoreBlocks(bytes(16), 0, (fetch.id,), (len(data),)), [data])
             session, clock = client.link.session, asyncio.get_running_loop().time
             assert session is not None
             world.network.narrow("ann", [world.hosts[-1].name], 100_000)
@@ -131,14 +131,14 @@ def test_an_answer_is_not_waited_for_because_others_come() -> None:
         fetch = Fetch(block_id(data))
 
         async def work(client: SimulatedClient) -> None:
-            await client.link.ask(StoreBlocks(bytes(16), 0, (fetch.id,), (len(data),)), Kept, [data])
+            await client.link.ask(StoreBlocks(bytes(16), 0, (fetch.id,), (len(data),)), [data])
             session, clock = client.link.session, asyncio.get_running_loop().time
             assert session is not None
 
             async def read_on() -> None:
                 while True:
                     await client.link.fetch(block_id(data))
-                    await client.link.ask(StoreBlocks(bytes(16), 0, (fetch.id,), (len(data),)), Kept, [data])
+                    await client.link.ask(StoreBlocks(bytes(16), 0, (fetch.id,), (len(data),)), [data])
                     await asyncio.sleep(1.0)
 
             reading = asyncio.create_task(read_on())
@@ -149,7 +149,7 @@ def test_an_answer_is_not_waited_for_because_others_come() -> None:
             reading.cancel()
 
         async def work_beside(client: SimulatedClient) -> None:
-            await client.link.ask(TakeHeadLock(), HeadLockTaken)
+            await client.link.ask(TakeHeadLock())
             await grid.run("ann", work)
 
         await grid.run("ann", work_beside)

@@ -10,8 +10,8 @@ import pytest
 from capsa.client.outages import OUTAGE_SECONDS
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.claims import ClaimItem
-from capsa.core.control.commands import Kept, StoreBlocks
-from capsa.core.control.status import Peers, PeersReply
+from capsa.core.control.commands import StoreBlocks
+from capsa.core.control.status import Peers
 from capsa.core.ids import block_id
 from capsa.errors import UnreachableError
 from capsa.net.deadline import SLOWEST_RATE
@@ -81,7 +81,7 @@ class Household:
 
 async def store(client, blocks, *, copies):
     await concurrently(
-        client.link.ask(StoreBlocks(bytes(16), copies, (block,), (len(data),)), Kept, [data])
+        client.link.ask(StoreBlocks(bytes(16), copies, (block,), (len(data),)), [data])
         for block, data in blocks.items()
     )
 
@@ -143,7 +143,7 @@ def test_a_transfer_just_above_the_slowest_rate_goes_on_for_half_an_hour_and_bot
 
         async def watch(client):
             while not ended.is_set():
-                states.update(line.state for line in (await client.link.ask(Peers(), PeersReply)).nodes)
+                states.update(line.state for line in (await client.link.ask(Peers())).nodes)
                 await asyncio.sleep(3)
 
         for name in ("ann", "ben"):

@@ -9,23 +9,23 @@ from msgspec.structs import replace
 
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.control import status as q
-from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.control.commands import EmptyBin
 from capsa.testing.world.members import TIMING, Grid
 from capsa.testing.world.world import simulate
 
 pytestmark = pytest.mark.full
 
 
-async def ask(grid, name, message, reply):
-    return await grid.run(name, lambda client: client.link.ask(message, reply))
+async def ask(grid, name, message):
+    return await grid.run(name, lambda client: client.link.ask(message))
 
 
 async def stored_at(grid, name):
-    return (await ask(grid, name, q.Status(), q.StatusReply)).size_bytes
+    return (await ask(grid, name, q.Status())).size_bytes
 
 
 async def taken_by(grid, name):
-    return sum(line.taken_size for line in (await ask(grid, name, q.Transfers(), q.TransfersReply)).nodes)
+    return sum(line.taken_size for line in (await ask(grid, name, q.Transfers())).nodes)
 
 
 def equal_files(world):
@@ -53,8 +53,8 @@ def test_the_blocks_of_removed_files_go_though_they_came_together(size, wait, em
         roots = q.Holders(tuple(stored[path].cap.root for path in files), here_only=True)
         for name in grid.members:
             if emptied:
-                await ask(grid, name, EmptyBin(), BinEmptied)
-            assert [line.indexes for line in (await ask(grid, name, roots, q.HoldersReply)).nodes] == [(0,)]
+                await ask(grid, name, EmptyBin())
+            assert [line.indexes for line in (await ask(grid, name, roots)).nodes] == [(0,)]
         assert await grid.get("ben", stored[first].cap) == files[first]
 
     simulate(main, 1)
@@ -67,8 +67,8 @@ def test_equal_files_that_are_copied_later_are_sent_and_counted_once():
         await grid.put("ann", equal_files(world), PutOptions(wait=False))
         await grid.wait_replicated("ann", within=60)
         assert await taken_by(grid, "ben") == await stored_at(grid, "ben")
-        [for_ann] = (await ask(grid, "ben", q.Balance(), q.BalanceReply)).owners
-        [by_ben] = (await ask(grid, "ann", q.Balance(), q.BalanceReply)).owners
+        [for_ann] = (await ask(grid, "ben", q.Balance())).owners
+        [by_ben] = (await ask(grid, "ann", q.Balance())).owners
         assert by_ben.kept_by == for_ann.kept_for
 
     simulate(main, 1)

@@ -12,7 +12,7 @@ from capsa.api.files.remove import remove
 from capsa.api.health.assessment import assess
 from capsa.api.home.node_status import ask_status
 from capsa.client.scan.jobs import Job, PutOptions
-from capsa.core.control.status import Holders, HoldersReply
+from capsa.core.control.status import Holders
 from capsa.core.messages import Sync
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.members.membership import Members
@@ -132,7 +132,7 @@ def test_unanswered_checks_of_a_hung_host_do_not_use_up_its_session(on_hosts):
         await asyncio.sleep(TIMING.transfer)
 
         async def ask_for_proofs(connection):
-            await concurrently(connection.link.ask(Holders((bytes(32),)), HoldersReply) for _ in range(40))
+            await concurrently(connection.link.ask(Holders((bytes(32),))) for _ in range(40))
 
         for path in ("one", "two"):
             await hosts.command("a", ask_for_proofs)

@@ -11,7 +11,6 @@ from capsa.client.scan.jobs import Job, PutOptions
 from capsa.client.scan.sources import StreamSource
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.control.commands import EmptyBin, Route
-from capsa.core.messages import Message
 from capsa.node.targets.borrowed import BorrowedBlocks
 from capsa.stores.log import SegmentLog
 from capsa.testing.world.places import SimDrive
@@ -177,7 +176,7 @@ def test_the_space_of_a_put_that_is_never_resumed_comes_back(tell, way, monkeypa
         for number in range(3):
             ann.pass_days(40)
             await ann.put(f"small {number}", size=100)
-            await ann.at("ann", lambda home: home.link.ask(EmptyBin(), Message))
+            await ann.at("ann", lambda home: home.link.ask(EmptyBin()))
         ann.places.plug(ann.usb, USB)
         for _ in range(2):  # a block without a claim part is pending for a week before it enters the bin
             await ann.outlast_bin()

@@ -14,7 +14,7 @@ from capsa.client.commit import holders
 from capsa.client.commit.holders import NoHolderError
 from capsa.client.scan.jobs import ignore_progress
 from capsa.core.bucket.objects import OBJECTS
-from capsa.core.control.targets import AddTarget, TargetAdded, Task
+from capsa.core.control.targets import AddTarget, Task
 from capsa.core.targets.layout import DESCRIPTOR, STATES
 from capsa.core.targets.state import state_key
 from capsa.testing.world.bucket import RequestFault
@@ -237,7 +237,7 @@ def test_a_drive_that_hangs_refuses_a_write(tmp_path):
 def test_only_an_independent_target_holds_a_write_and_any_one_is_enough(tmp_path):
     async def add_on_same_disk(program):
         request = AddTarget(address_of("/home/same"), state_key(program.connection.keys), shares_disk=True)
-        await program.connection.link.ask(request, TargetAdded)
+        await program.connection.link.ask(request)
 
     async def main(desk):
         assert "has no target, and its network has no other computer. Add" in await desk.refusal(overwrite)

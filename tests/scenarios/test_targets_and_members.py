@@ -12,7 +12,7 @@ from capsa.api.members.loss import predict_loss
 from capsa.api.members.revoke import revoke
 from capsa.api.targets.listing import list_targets
 from capsa.api.targets.tasks import remove_target
-from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress
+from capsa.core.control.targets import AddTarget, TargetAddress
 from capsa.core.targets.state import state_key
 from capsa.errors import CapsaError
 from capsa.testing.world.bucket import RequestFault
@@ -43,7 +43,7 @@ async def health(ann, at="ann"):
 async def add_bucket(ann):
     ann.places.buckets[BUCKET] = ann.usb
     request = AddTarget(TargetAddress(BUCKET.encode()), state_key(ann.grid.members["ann"].keys), in_its_place=True)
-    await ann.at("ann", lambda home: home.link.ask(request, TargetAdded))
+    await ann.at("ann", lambda home: home.link.ask(request))
 
 
 def test_a_disk_is_not_said_to_have_the_files_of_another_computer(tell):

@@ -17,7 +17,7 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.client.puts.moves import Route
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.control.commands import Commit
-from capsa.core.control.copies import Evict, Evicted
+from capsa.core.control.copies import Evict
 from capsa.errors import NoSpaceError
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.members import Content
@@ -176,7 +176,7 @@ def test_an_evicted_copy_moves_to_the_one_other_node(among):
         net.write(film=FILM)
         await net.back_up()
         await net.switch_on("cat")
-        await net.at("ben", lambda home: home.link.ask(Evict((net.grid.members["ann"].keys.owner,)), Evicted))
+        await net.at("ben", lambda home: home.link.ask(Evict((net.grid.members["ann"].keys.owner,))))
         await asyncio.sleep(600)
         assert (await net.status("ben")).size_bytes < REST
         assert await net.is_freed()

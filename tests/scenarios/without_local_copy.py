@@ -8,7 +8,7 @@ import pytest
 
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.client.scan.sources import Fingerprint
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.testing.world.members import Content
 from tests.scenarios.friends import Friends
 
@@ -43,7 +43,7 @@ class Family(Friends):
         return {one.path: one for one in stored}
 
     async def status(self, name="ann"):
-        return await self.at(name, lambda home: home.link.ask(Status(), StatusReply))
+        return await self.at(name, lambda home: home.link.ask(Status()))
 
     async def is_freed(self):
         status = await self.status()

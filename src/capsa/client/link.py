@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
 from capsa.advice import advise
 from capsa.client.change_gate import ChangeGate
@@ -19,12 +19,11 @@ from capsa.core.catalog.entries import Entry
 from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.control.commands import COMMIT_REQUESTS, Fetch, FetchSeveral, Heads, PairSession
 from capsa.core.control.packs import CheckFormats
-from capsa.core.control.status import DescribeStanding, Standing
-from capsa.core.control.visits import Outages
+from capsa.core.control.status import DescribeStanding
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import OwnerKeys
-from capsa.core.messages import Got, GotSeveral, Message
-from capsa.errors import DeadlineError, LostConnectionError, ProtocolError, UnknownKindError, UnreachableError
+from capsa.core.messages import GotSeveral, Message, Request
+from capsa.errors import DeadlineError, LostConnectionError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply
 from capsa.net.session import Handler, Session
 
@@ -79,7 +78,7 @@ class ControlClient:
         self._paired: Session | None = None
         self.waits = WaitWatcher(connect, ANSWER_SECONDS)
         """Extends the timeouts of requests during slow transfers, if the client's owner runs it."""
-        self.outages = OutageWaiter(lambda message: self.ask(message, Outages))
+        self.outages = OutageWaiter(self.ask)
         self.blocks_per_message = 1
         """The number of blocks per message that the last streamed file ended with, and that the next starts with."""
         self._packs = PackCache()
@@ -90,12 +89,12 @@ class ControlClient:
         self.recording = asyncio.Lock()
         """Serialises the catalog transactions on this connection, which the node's own lock cannot tell apart."""
 
-    async def ask[M: Message](self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
+    async def ask[R: Message](self, message: Request[R], payload: Sequence[Buffer] = ()) -> R:
         """Send a request to the node, and return its reply or raise its error.
 
         Raises `LostConnectionError` if the node has stopped and does not return in time.
         """
-        return (await self.call(message, answer, payload))[0]
+        return (await self.call(message, payload))[0]
 
     async def check_release(self) -> None:
         """Raise `UnknownKindError` if the node is older than the previous release.
@@ -103,14 +102,14 @@ class ControlClient:
         Such a node would ignore the fields that it does not know, and so give wrong results without an error. It is
         recognised by a cheap request that the previous release has introduced.
         """
-        await self.ask(DescribeStanding(brief=True), Standing)
+        await self.ask(DescribeStanding(brief=True))
 
-    async def ask_on[M: Message](self, session: Session, message: Message, answer: type[M]) -> M:
+    async def ask_on[R: Message](self, session: Session, message: Request[R]) -> R:
         """Send a request over the given session, without retrying.
 
         Use this if it needs a lock that the session holds.
         """
-        return _expected(await self._call_patiently(session, message, ()), answer)
+        return (await self._call_patiently(session, message, ())).body
 
     async def fetch(
         self, block: BlockId, size: int = 0, /, *, keep: bool = False, skips_gone: bool = False
@@ -124,11 +123,11 @@ class ControlClient:
         return await (fetch() if keep else self._packs.fetch(block, fetch))
 
     async def _fetch(self, request: Fetch) -> memoryview:
-        return (await self.outages.repeat(partial(self.call, request, Got)))[1]
+        return (await self.outages.repeat(partial(self.call, request)))[1]
 
     async def gather_blocks(self, blocks: Iterable[bytes]) -> Gathered:
         """Have the node download and cache small blocks that it lacks; the reply lists those that it did not get."""
-        request = partial(self.ask, Gather(tuple(blocks)), Gathered)
+        request = partial(self.ask, Gather(tuple(blocks)))
         return await self.outages.repeat(request, lambda reply: bool(reply.missing) and not reply.lost)
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
@@ -150,12 +149,12 @@ class ControlClient:
         return {BlockId(block): memoryview(data) for block, data in zip(reply.ids, blocks, strict=True)}
 
     async def _fetch_several(self, request: FetchSeveral) -> dict[BlockId, memoryview]:
-        reply, payload, _ = await self.call(request, GotSeveral)
+        reply, payload, _ = await self.call(request)
         return dict(unpack(reply.ids, reply.sizes, payload)) if reply.ids else {}
 
-    async def call[M: Message](
-        self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()
-    ) -> tuple[M, memoryview, Session]:
+    async def call[R: Message](
+        self, message: Request[R], payload: Sequence[Buffer] = ()
+    ) -> tuple[R, memoryview, Session]:
         """Send a request to the node, and return the reply, its payload, and the session that carried it.
 
         Anything that the node ties to that session, such as a lock, is lost when the session ends.
@@ -168,11 +167,11 @@ class ControlClient:
                 if self.shortcut is not None and type(message) in _QUESTIONS:
                     with self.waits.watching():
                         body, parts = await self.shortcut(session, message, memoryview(b""))
-                    reply = Reply(body, memoryview(parts[0] if parts else b""))
+                    reply = Reply(cast(R, body), memoryview(parts[0] if parts else b""))
                 else:
                     reply = await self._call_patiently(session, message, payload)
                 self._has_waited_in_vain = False
-                return _expected(reply, answer), reply.payload, session
+                return reply.body, reply.payload, session
             except LostConnectionError:
                 # The node also sends this error as a reply when it is about to stop.
                 if self._has_waited_in_vain:
@@ -190,7 +189,9 @@ class ControlClient:
                     advise("Run `capsa restart`, and try again."),
                 ) from None
 
-    async def _call_patiently(self, session: Session, message: Message, payload: Sequence[Buffer]) -> Reply:
+    async def _call_patiently[R: Message](
+        self, session: Session, message: Request[R], payload: Sequence[Buffer]
+    ) -> Reply[R]:
         self.changes.check(message)
         try:
             async with asyncio.timeout(ANSWER_SECONDS) as deadline:
@@ -201,16 +202,16 @@ class ControlClient:
         except TimeoutError:
             raise DeadlineError(f"No answer came within {ANSWER_SECONDS:g} seconds.") from None
 
-    async def _call_directly(
-        self, shortcut: Handler, session: Session, message: Message, payload: Sequence[Buffer]
-    ) -> Reply:
+    async def _call_directly[R: Message](
+        self, shortcut: Handler, session: Session, message: Request[R], payload: Sequence[Buffer]
+    ) -> Reply[R]:
         """Pass a request to the node in this event loop, which handles it as if it had come over the session."""
         if self._paired is not session:
             await session.call(PairSession(id(session)), timeout=None)
             self._paired = session
         # The payload is copied, because the node goes on using it if this caller is cancelled.
         body, _ = await shortcut(session, message, memoryview(b"".join(payload)))
-        return Reply(body, memoryview(b""))
+        return Reply(cast(R, body), memoryview(b""))
 
     def close(self) -> None:
         """End the session."""
@@ -243,9 +244,3 @@ def _silent() -> LostConnectionError:
     return LostConnectionError(
         "The node does not answer.", advise("Start it with `capsa up`, then run the command again.")
     )
-
-
-def _expected[M: Message](reply: Reply, answer: type[M]) -> M:
-    if not isinstance(reply.body, answer):
-        raise ProtocolError("The node sent an unexpected answer.", "Restart the node with this version of capsa.")
-    return reply.body

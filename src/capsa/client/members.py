@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from capsa.client.link import ControlClient
-from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
+from capsa.core.control.members import ListStatements, PublishStatements
 from capsa.core.ids import NetworkId
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import read_statement
@@ -22,7 +22,7 @@ async def read_statements(link: ControlClient) -> list[Signed]:
     statements: list[Signed] = []
     last = b""
     while True:
-        reply = await link.ask(ListStatements(last), StatementList)
+        reply = await link.ask(ListStatements(last))
         for signed in map(decode_signed, reply.statements):
             with suppress(FormatError):
                 read_statement(signed)
@@ -48,4 +48,4 @@ async def publish(link: ControlClient, statements: Iterable[Signed]) -> int:
     If any statement is invalid, this raises `FormatError` or `SignatureError`, and none is stored.
     """
     message = PublishStatements(tuple(map(encode_signed, statements)))
-    return (await link.ask(message, StatementsPublished)).told
+    return (await link.ask(message)).told

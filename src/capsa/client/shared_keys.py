@@ -12,7 +12,7 @@ from capsa.core.catalog.gaps import incomplete
 from capsa.core.catalog.pages import PageRef, Steps
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor
-from capsa.core.control.catalog import MembersSynced, SyncWithMembers
+from capsa.core.control.catalog import SyncWithMembers
 from capsa.core.ids import BlockId
 from capsa.core.shared_keys import FOLDER, NONCE_SIZE, SharedKey, read_key, write_key, write_removal
 from capsa.runtime import Entropy
@@ -84,4 +84,4 @@ async def sync_with_hosts(link: ControlClient) -> tuple[str, ...]:
 
     The other hosts have saved this host's newest head when this returns.
     """
-    return tuple(one.called for one in (await link.ask(SyncWithMembers(), MembersSynced)).silent)
+    return tuple(one.called for one in (await link.ask(SyncWithMembers())).silent)

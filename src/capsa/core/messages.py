@@ -5,13 +5,14 @@ the kind names, and a bulk payload behind it (`capsa.core.wire.envelope`). Field
 ignored; what it reads is bounded by `BODY_SIZE_MAX`, `LIST_MAX` and `PAYLOAD_SIZE_MAX`.
 
 The messages for relays, probes, secrets and publications are in the modules of those subjects; those between a command
-and its node are in `capsa.core.control`. docs/specifications/protocol.md lists them all.
+and its node are in `capsa.core.control`. docs/specifications/protocol.md lists those between nodes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Annotated, ClassVar, Final, TypeAlias
+from functools import cache
+from types import get_original_bases
+from typing import Annotated, ClassVar, Final, TypeAlias, cast, evaluate_forward_ref, get_args, get_origin
 
 import msgspec
 from msgspec import Meta
@@ -57,13 +58,25 @@ class Message(msgspec.Struct, frozen=True, array_like=True):
     code: ClassVar[int]
 
 
-Replies: TypeAlias = Mapping[type[Message], type[Message]]
-"""Requests, each with the kind of its reply. Any request may get a `Failure` instead."""
+class Request[R: Message](Message, frozen=True, array_like=True):
+    """A message whose reply has the type `R`, unless it is a `Failure`.
+
+    `R` may be a class's name in quotes, so that a request can stand before its reply.
+    """
+
+    @classmethod
+    def reply_type(cls) -> type[R]:
+        """Return the class of the reply."""
+        return cast("type[R]", _find_reply_type(cls))
 
 
-def kinds_of(*tables: Replies) -> tuple[type[Message], ...]:
-    """Return all kinds of message that a session with these requests carries, each once."""
-    return tuple(dict.fromkeys([Failure, *(kind for table in tables for row in table.items() for kind in row)]))
+@cache
+def _find_reply_type(request: type) -> object:
+    [base] = get_original_bases(request)
+    if get_origin(base) is not Request:
+        return _find_reply_type(base)
+    [reply] = get_args(base)
+    return reply if isinstance(reply, type) else evaluate_forward_ref(reply, owner=request)
 
 
 class Failure(Message, frozen=True, array_like=True):
@@ -102,6 +115,12 @@ class LocalFailure(Failure, frozen=True, array_like=True):
         return from_wire(self.kind, self.message, self.advice or self.hint)
 
 
+class Done(Message, frozen=True, array_like=True):
+    """An empty reply on the control socket, which says that the request succeeded."""
+
+    code = 130
+
+
 def _as_text(text: str) -> str:
     # A file name that is not UTF-8 has surrogates, which MessagePack cannot encode.
     return text[:_TEXT_MAX].encode(errors="replace").decode()
@@ -110,7 +129,7 @@ def _as_text(text: str) -> str:
 # --- peers
 
 
-class Hello(Message, frozen=True, array_like=True):
+class Hello(Request["Hello"], frozen=True, array_like=True):
     """The first message of every session, sent by both sides: the sender's version, clock and features."""
 
     code = 10
@@ -121,8 +140,8 @@ class Hello(Message, frozen=True, array_like=True):
     observed: Text = ""
 
 
-class Ping(Message, frozen=True, array_like=True):
-    """Ask whether a node is there. The reply is a `Pong`."""
+class Ping(Request["Pong"], frozen=True, array_like=True):
+    """Ask whether a node is there."""
 
     code = 12
     incarnation: Count = 0
@@ -149,7 +168,7 @@ class RecordMark(msgspec.Struct, frozen=True, array_like=True):
     incarnation: Count
 
 
-class Sync(Message, frozen=True, array_like=True):
+class Sync(Request["Sync"], frozen=True, array_like=True):
     """A gossip message: the ids (marks) of the values that the sender has, and values that the receiver may lack.
 
     The reply is another `Sync`. The ids are complete for one shard, which consists of the values whose digest or node
@@ -168,7 +187,7 @@ class Sync(Message, frozen=True, array_like=True):
     others: Blobs | None = None
     """Gossiped values in newer formats, kept apart because capsa 0.1.0 would otherwise reject the whole message.
 
-    None means that the sender runs that version.
+    None is read like no values.
     """
     sums: Annotated[bytes, Meta(max_length=4096)] = b""
     """A hash of each shard (subset) of the sender's gossiped values, to find where two nodes differ.
@@ -177,7 +196,7 @@ class Sync(Message, frozen=True, array_like=True):
     """
 
 
-class Notice(Message, frozen=True, array_like=True):
+class Notice(Request[Pong], frozen=True, array_like=True):
     """Tell a node whose disk hangs or crawls of new gossip values, which it acknowledges before it has saved them.
 
     The node's commands see the values from then on. The reply is a `Pong`, which never counts as a stored copy.
@@ -187,8 +206,8 @@ class Notice(Message, frozen=True, array_like=True):
     values: Blobs
 
 
-class CheckDisk(Message, frozen=True, array_like=True):
-    """Ask a node to test how promptly its disk completes a durable write. The reply is `DiskChecked`."""
+class CheckDisk(Request["DiskChecked"], frozen=True, array_like=True):
+    """Ask a node to test how promptly its disk completes a durable write."""
 
     code = 83
 
@@ -200,7 +219,7 @@ class DiskChecked(Message, frozen=True, array_like=True):
     state: Count
 
 
-class Admit(Message, frozen=True, array_like=True):
+class Admit(Request["Admitted"], frozen=True, array_like=True):
     """Ask a member for admission to the network, with the signed invite, join and device certificate."""
 
     code = 16
@@ -214,7 +233,7 @@ class Admitted(Message, frozen=True, array_like=True):
     statements: Blobs
 
 
-class FindName(Message, frozen=True, array_like=True):
+class FindName(Request["NameFound"], frozen=True, array_like=True):
     """A joiner asks, before it uses its invite, whether a member has this name."""
 
     code = 58
@@ -228,10 +247,10 @@ class NameFound(Message, frozen=True, array_like=True):
     taken: bool
 
 
-class Duplicate(Message, frozen=True, array_like=True):
+class Duplicate(Request["Present"], frozen=True, array_like=True):
     """Tell a process that another one with its device key, and this boot id, is connected and answers.
 
-    `proof` is the other one's proof of presence (`capsa.core.members.duplicates`), if any. The reply is `Present`.
+    `proof` is the other one's proof of presence (`capsa.core.members.duplicates`), if any.
     """
 
     code = 18
@@ -246,7 +265,7 @@ class Present(Message, frozen=True, array_like=True):
     proof: Annotated[bytes, Meta(min_length=64, max_length=64)]
 
 
-class DialBack(Message, frozen=True, array_like=True):
+class DialBack(Request["DialledBack"], frozen=True, array_like=True):
     """Ask a node whether it can connect to the sender."""
 
     code = 80
@@ -260,7 +279,7 @@ class DialledBack(Message, frozen=True, array_like=True):
 # --- store
 
 
-class Put(Message, frozen=True, array_like=True):
+class Put(Request["PutDone"], frozen=True, array_like=True):
     """Store these blocks provisionally, until their claim arrives. The payload is their concatenated bytes."""
 
     code = 20
@@ -275,7 +294,7 @@ class PutDone(Message, frozen=True, array_like=True):
     code = 21
 
 
-class PassOn(Message, frozen=True, array_like=True):
+class PassOn(Request["PassedOn"], frozen=True, array_like=True):
     """Store these blocks as for `Put`, and forward them to the first node in `route` that accepts them.
 
     That node forwards them along the rest of the route. The payload is the blocks' bytes.
@@ -295,7 +314,7 @@ class PassedOn(Message, frozen=True, array_like=True):
     nodes: Route
 
 
-class Have(Message, frozen=True, array_like=True):
+class Have(Request["Held"], frozen=True, array_like=True):
     """Ask which of these blocks a node holds, with proofs under this nonce (`capsa.core.copies.proofs`)."""
 
     code = 22
@@ -310,10 +329,10 @@ class Held(Message, frozen=True, array_like=True):
     proofs: Annotated[tuple[Annotated[bytes, Meta(max_length=32)], ...], Meta(max_length=LIST_MAX)]
 
 
-class Claim(Message, frozen=True, array_like=True):
-    """Give a holder a signed claim part, and ask for a receipt for the blocks at `indexes`. The reply is `Claimed`.
+class Claim(Request["Claimed"], frozen=True, array_like=True):
+    """Give a holder a signed claim part, and ask for a receipt for the blocks at `indexes`.
 
-    If the holder has the feature `CLAIM_BLOCKS`, the payload may carry all these blocks, each once and in that order.
+    The payload may carry all these blocks, each once and in that order.
     """
 
     code = 24
@@ -330,8 +349,8 @@ class Claimed(Message, frozen=True, array_like=True):
     missing: Indexes
 
 
-class Release(Message, frozen=True, array_like=True):
-    """Give a holder an owner's signed release, which ends some claims. The reply is `Released`."""
+class Release(Request["Released"], frozen=True, array_like=True):
+    """Give a holder an owner's signed release, which ends some claims."""
 
     code = 26
     release: Blob
@@ -344,7 +363,7 @@ class Released(Message, frozen=True, array_like=True):
 # --- get
 
 
-class Get(Message, frozen=True, array_like=True):
+class Get(Request["Got"], frozen=True, array_like=True):
     """Request one block. The reply is `Got` with the block as its payload, or a `not_found` failure."""
 
     code = 30
@@ -357,8 +376,8 @@ class Got(Message, frozen=True, array_like=True):
     code = 31
 
 
-class GetSeveral(Message, frozen=True, array_like=True):
-    """Request several small blocks, or a run of a large file's blocks, at once. The reply is `GotSeveral`."""
+class GetSeveral(Request["GotSeveral"], frozen=True, array_like=True):
+    """Request several small blocks, or a run of a large file's blocks, at once."""
 
     code = 34
     ids: Ids
@@ -374,7 +393,7 @@ class GotSeveral(Message, frozen=True, array_like=True):
     sizes: Sizes
 
 
-class Find(Message, frozen=True, array_like=True):
+class Find(Request["Found"], frozen=True, array_like=True):
     """Ask all nodes which of these blocks they hold, as the last resort."""
 
     code = 32
@@ -391,8 +410,8 @@ class Found(Message, frozen=True, array_like=True):
 # --- audit and repair
 
 
-class Inventory(Message, frozen=True, array_like=True):
-    """List the digests of a node's claim parts in order, starting after the digest `after`. The reply is `Parts`.
+class Inventory(Request["Parts"], frozen=True, array_like=True):
+    """List the digests of a node's claim parts in order, starting after the digest `after`.
 
     If `owner` is given, the node may leave out the claim parts of other owners.
     """
@@ -409,15 +428,15 @@ class Parts(Message, frozen=True, array_like=True):
     digests: Ids
 
 
-class GetPart(Message, frozen=True, array_like=True):
+class GetPart(Request[Got], frozen=True, array_like=True):
     """Request one signed claim part. The reply is `Got` with the part as its payload, or a `not_found` failure."""
 
     code = 42
     digest: Id
 
 
-class GetReleases(Message, frozen=True, array_like=True):
-    """Ask for the releases that end any of these claims of an owner. The reply is `Releases`."""
+class GetReleases(Request["Releases"], frozen=True, array_like=True):
+    """Ask for the releases that end any of these claims of an owner."""
 
     code = 44
     owner: Id
@@ -436,22 +455,22 @@ class Releases(Message, frozen=True, array_like=True):
     """
 
 
-class Missed(Message, frozen=True, array_like=True):
-    """Tell a holder how many blocks it lacks although it gave receipts for them. The reply is a `Pong`."""
+class Missed(Request[Pong], frozen=True, array_like=True):
+    """Tell a holder how many blocks it lacks although it gave receipts for them."""
 
     code = 46
     blocks: Count
 
 
-class GivenUp(Message, frozen=True, array_like=True):
-    """Say that the sender no longer holds these blocks, by index, of a claim part. The reply is a `Pong`."""
+class GivenUp(Request[Pong], frozen=True, array_like=True):
+    """Say that the sender no longer holds these blocks, by index, of a claim part."""
 
     code = 47
     part: Id
     indexes: Indexes
 
 
-class HaveWhole(Message, frozen=True, array_like=True):
+class HaveWhole(Request["HeldWhole"], frozen=True, array_like=True):
     """Ask a holder for storage proofs over the whole of each block, not a sample (`capsa.core.copies.proofs`)."""
 
     code = 48
@@ -471,7 +490,7 @@ class HeldWhole(Message, frozen=True, array_like=True):
     damaged: Indexes = ()
 
 
-class RepairCopies(Message, frozen=True, array_like=True):
+class RepairCopies(Request[Pong], frozen=True, array_like=True):
     """Ask a node to make the missing copies of the sender's owner's blocks now. It replies `Pong` afterwards.
 
     This covers the blocks that were stored by the receiver itself, or by a node that is gone.
@@ -480,8 +499,8 @@ class RepairCopies(Message, frozen=True, array_like=True):
     code = 50
 
 
-class ReviewClaims(Message, frozen=True, array_like=True):
-    """Prompt a holder to catch up on the releases (unpins) that it has missed. The reply is a `Pong`.
+class ReviewClaims(Request[Pong], frozen=True, array_like=True):
+    """Prompt a holder to catch up on the releases (unpins) that it has missed.
 
     The holder asks the sender whether any of the live claims of the sender's owner were released.
     """
@@ -489,8 +508,8 @@ class ReviewClaims(Message, frozen=True, array_like=True):
     code = 55
 
 
-class GetPartHolders(Message, frozen=True, array_like=True):
-    """Ask another computer of the same owner which blocks the given nodes hold. The reply is `PartHolders`.
+class GetPartHolders(Request["PartHolders"], frozen=True, array_like=True):
+    """Ask another computer of the same owner which blocks the given nodes hold.
 
     `parts` has the digests of the claim parts (signed block lists) in question.
     """
@@ -525,8 +544,8 @@ class PartHolders(Message, frozen=True, array_like=True):
     """A hash of the owner's catalog heads if the node's last count found no files and no snapshots; else empty."""
 
 
-class GetKeptSize(Message, frozen=True, array_like=True):
-    """Ask how much a node keeps for the sender's owner. The reply is `KeptSize`."""
+class GetKeptSize(Request["KeptSize"], frozen=True, array_like=True):
+    """Ask how much a node keeps for the sender's owner."""
 
     code = 51
 
@@ -541,7 +560,7 @@ class KeptSize(Message, frozen=True, array_like=True):
     size: Annotated[int, Meta(ge=0, le=2**50)]
 
 
-class GetOldHeads(Message, frozen=True, array_like=True):
+class GetOldHeads(Request["OldHeads"], frozen=True, array_like=True):
     """Ask a node for earlier catalog heads (root pointers) of the sender's owner, to restore a past state.
 
     The reply, `OldHeads`, has the last heads that arrived before the Unix time `before`.
@@ -580,7 +599,7 @@ class OldHeads(Message, frozen=True, array_like=True):
     """The heads that may have been signed before the requested time, but arrived later or never."""
 
 
-class GetSums(Message, frozen=True, array_like=True):
+class GetSums(Request["Sums"], frozen=True, array_like=True):
     """Ask a node for the checksums of an owner's blocks that it stores (`capsa.core.copies.inventories`).
 
     `root` is the hash of the checksums that the sender already has. If it still matches, they are not sent again.
@@ -602,7 +621,7 @@ class Sums(Message, frozen=True, array_like=True):
     sums: Annotated[bytes, Meta(max_length=2048)] = b""
 
 
-class GetPartSums(Message, frozen=True, array_like=True):
+class GetPartSums(Request["PartSums"], frozen=True, array_like=True):
     """Ask a node for a checksum of the blocks that it stores of each of these claim parts."""
 
     code = 62
@@ -614,38 +633,3 @@ class PartSums(Message, frozen=True, array_like=True):
 
     code = 63
     sums: Annotated[bytes, Meta(max_length=8 * SUMMED_MAX)]
-
-
-_REPLIES: Replies = {
-    Hello: Hello,
-    Ping: Pong,
-    Sync: Sync,
-    Notice: Pong,
-    CheckDisk: DiskChecked,
-    Admit: Admitted,
-    FindName: NameFound,
-    Duplicate: Present,
-    DialBack: DialledBack,
-    Put: PutDone,
-    PassOn: PassedOn,
-    Have: Held,
-    HaveWhole: HeldWhole,
-    Claim: Claimed,
-    Release: Released,
-    Get: Got,
-    GetSeveral: GotSeveral,
-    Find: Found,
-    Inventory: Parts,
-    GetPart: Got,
-    GetReleases: Releases,
-    Missed: Pong,
-    GivenUp: Pong,
-    RepairCopies: Pong,
-    ReviewClaims: Pong,
-    GetKeptSize: KeptSize,
-    GetOldHeads: OldHeads,
-    GetSums: Sums,
-    GetPartSums: PartSums,
-    GetPartHolders: PartHolders,
-}
-PEER_MESSAGES = kinds_of(_REPLIES)

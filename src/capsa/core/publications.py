@@ -22,7 +22,7 @@ from capsa.core.encoding import decode, encode
 from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR, is_valid_path
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.keys import Label, SigningKey, length_prefixed, verify
-from capsa.core.messages import Count, Id, Ids, Message
+from capsa.core.messages import Count, Id, Ids, Message, Request
 from capsa.errors import FormatError, UsageError
 
 VERSION: Final = 1
@@ -244,8 +244,8 @@ def _by_renewal(folder: Folder) -> tuple[int, bytes]:
 # --- messages between nodes
 
 
-class ComparePublications(Message, frozen=True, array_like=True):
-    """Ask a node for its publications' digests, unless their hash equals `sum`. The reply is `PublicationNames`."""
+class ComparePublications(Request["PublicationNames"], frozen=True, array_like=True):
+    """Ask a node for its publications' digests, unless their hash equals `sum`."""
 
     code = 90
     sum: Annotated[bytes, Meta(max_length=32)]
@@ -259,8 +259,8 @@ class PublicationNames(Message, frozen=True, array_like=True):
     digests: Ids = ()
 
 
-class TradePublications(Message, frozen=True, array_like=True):
-    """Exchange members' signed lists of published folders with another node. The reply is `Publications`.
+class TradePublications(Request["Publications"], frozen=True, array_like=True):
+    """Exchange members' signed lists of published folders with another node.
 
     `wanted` has the digests of the lists to fetch, and `values` has the lists that are sent in return.
     """
@@ -277,19 +277,11 @@ class Publications(Message, frozen=True, array_like=True):
     values: Values = ()
 
 
-PUBLICATION_MESSAGES: tuple[type[Message], ...] = (
-    ComparePublications,
-    PublicationNames,
-    TradePublications,
-    Publications,
-)
-
-
 # --- messages of commands
 
 
-class ListPublications(Message, frozen=True, array_like=True):
-    """List, in pages, the publications that the local node knows. The reply is `PublicationList`.
+class ListPublications(Request["PublicationList"], frozen=True, array_like=True):
+    """List, in pages, the publications that the local node knows.
 
     If `own` is true, only those of the node's owner are listed.
     """
@@ -307,11 +299,8 @@ class PublicationList(Message, frozen=True, array_like=True):
     last: Annotated[bytes, Meta(max_length=32)] = b""
 
 
-class Publish(Message, frozen=True, array_like=True):
-    """Have the node store the owner's signed list of published folders, and send it to all connected members.
-
-    The reply is `PublishReply`.
-    """
+class Publish(Request["PublishReply"], frozen=True, array_like=True):
+    """Have the node store the owner's signed list of published folders, and send it to all connected members."""
 
     code = 242
     value: Value

@@ -81,12 +81,12 @@ async def _refuse(session: Session, message: Message, payload: memoryview) -> An
 
 
 async def connect(
-    transport: Transport, address: str, messages: Sequence[type[Message]], handler: Handler = _refuse
+    transport: Transport, address: str, messages: Sequence[type[Message]] = (), handler: Handler = _refuse
 ) -> Session:
     """Open a session with the local node's control socket at `address`. The caller must close the session.
 
-    If the node may send requests, the caller must also run `Session.run` in a task. Raises `UnreachableError` if no
-    node is listening.
+    If the node may send requests, `messages` lists them, and the caller must run `Session.run` in a task. Raises
+    `UnreachableError` if no node is listening.
     """
     session = Session(lambda owner: PlainChannel(owner, BulkMemory()), Codec(messages, LocalFailure), handler)
     try:

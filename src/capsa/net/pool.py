@@ -16,7 +16,7 @@ from weakref import WeakValueDictionary
 
 from capsa.core.ids import NodeId
 from capsa.core.members.features import LARGE_RECORDS
-from capsa.core.messages import PEER_MESSAGES, Hello, Message
+from capsa.core.messages import Hello, Message
 from capsa.core.wire.envelope import Codec
 from capsa.errors import (
     BusyError,
@@ -24,7 +24,6 @@ from capsa.errors import (
     DeadlineError,
     LostConnectionError,
     NotMemberError,
-    ProtocolError,
     RefusedError,
     UnreachableError,
 )
@@ -78,6 +77,7 @@ class Pool(Server):
     Nothing works before `run` has started, and cancelling `run` closes everything. A peer that is not a member yet gets
     a session too, but is not listed in `sessions`; `handler` decides which requests it may make.
 
+    - `messages` has the requests that `handler` answers, and those replies that no `Request` names.
     - `on_open` is called for each session that is kept after the exchange of hellos, and `on_close` when it ends.
     - `on_rival` is called with the old and the new session when a peer reconnects with another boot id. It must end the
       old session, at once or after probing it.
@@ -96,7 +96,7 @@ class Pool(Server):
         handler: Handler,
         *,
         entropy: Entropy,
-        messages: Sequence[type[Message]] = PEER_MESSAGES,
+        messages: Sequence[type[Message]] = (),
         greet: Callable[[Session], Hello] | None = None,
         features: tuple[str, ...] = (),
         check_hello: Callable[[Peer, Hello], None] = lambda peer, hello: None,
@@ -112,7 +112,7 @@ class Pool(Server):
         self._authenticator = authenticator
         self._handler = handler
         self._entropy = entropy
-        self._codec = Codec((Hello, *messages))
+        self.set_messages(messages)
         self._static_private = entropy.take(32)
         boot = entropy.take(16)
         self._greet = greet or (lambda session: Hello(VERSION, 0.0, boot, features, observed=session.remote))
@@ -145,6 +145,10 @@ class Pool(Server):
     def is_shut_out(self) -> bool:
         """Whether this node seems revoked: it has no session, and a member recently hung up after identifying it."""
         return not self._sessions and loop_time() < self._shut_out_until
+
+    def set_messages(self, messages: Sequence[type[Message]]) -> None:
+        """Replace `messages` for all later sessions, for an owner whose handlers are made after the pool."""
+        self._codec = Codec((Hello, *messages))
 
     def suspend(self, reason: str) -> None:
         """Abort all sessions, and open none until `resume` is called. Dials fail with `reason` as their message."""
@@ -225,8 +229,6 @@ class Pool(Server):
             async with self._authenticated_session(address, session.peer.node) as again:
                 return await self._say_hello(again, address, last=last, is_retry=True)
         self._shut_out_until = float("-inf")
-        if not isinstance(reply.body, Hello):
-            raise ProtocolError(f"The node at {address} did not answer the greeting.")
         self._check_hello(session.peer, reply.body)
         if await self._secrets.renew(session, address, reply.body, seconds=DIAL_TIMEOUT_SECONDS, last=last):
             session.close()

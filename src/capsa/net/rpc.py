@@ -36,10 +36,10 @@ HANDLERS_MAX: Final = 64
 Answer: TypeAlias = tuple[Message, Sequence[Buffer]]
 
 
-class Reply(Struct, frozen=True):
+class Reply[M: Message](Struct, frozen=True):
     """The reply to a call: a message and its payload, whose buffer the caller may keep."""
 
-    body: Message
+    body: M
     payload: memoryview
 
 

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.core.members.secrets import HAS_NEWER, GetSecrets, Secrets, TakeSecret
+from capsa.core.members.secrets import HAS_NEWER, GetSecrets, TakeSecret
 from capsa.core.messages import Hello, Message
 from capsa.errors import LostConnectionError, NotMemberError, ProtocolError
 from capsa.net.base import Transport
@@ -116,7 +116,7 @@ class SecretChooser:
             await session.call(TakeSecret(self._authenticator.secret), timeout=seconds)
         if has_newer:
             reply = await session.call(GetSecrets(), timeout=seconds)
-            if not isinstance(reply.body, Secrets) or not reply.body.secrets:
+            if not reply.body.secrets:
                 raise ProtocolError(f"The node at {address} did not tell the network's newest secret.")
             self._authenticator.hear_secret(session.peer, reply.body.secrets[0])
             self._begin_with(address, reply.body.secrets[0])

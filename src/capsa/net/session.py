@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any, Final, TypeAlias
 
 from capsa.core.ids import Buffer
-from capsa.core.messages import PAYLOAD_SIZE_MAX, Failure, Hello, Message
+from capsa.core.messages import PAYLOAD_SIZE_MAX, Failure, Hello, Message, Request
 from capsa.core.wire.envelope import Codec, Envelope, Type, parse_envelope
 from capsa.core.wire.frames import Outgoing
 from capsa.errors import (
@@ -59,9 +59,11 @@ Handlers: TypeAlias = "Mapping[type[Message], MessageHandler]"
 class _Call:
     """A request of ours that the other side has not answered yet, even if its caller no longer waits."""
 
-    __slots__ = ("answer_size", "reply", "size")
+    __slots__ = ("answer_size", "reply", "reply_type", "size")
 
-    def __init__(self, size: int, answer_size: int, reply: asyncio.Future[Reply]) -> None:
+    def __init__(self, request: Message, size: int, answer_size: int, reply: asyncio.Future[Reply[Any]]) -> None:
+        self.reply_type = request.reply_type() if isinstance(request, Request) else None
+        """The type that the reply must have; None if it may be any that the session knows."""
         self.size = size
         self.answer_size = answer_size
         self.reply = reply
@@ -157,19 +159,22 @@ class Session:
         """Wait until the session has ended."""
         await shielded(self._ended)
 
-    async def call(
+    async def call[R: Message](
         self,
-        message: Message,
+        message: Request[R],
         payload: Sequence[Buffer] = (),
         *,
         timeout: float | None,
         while_moving: bool = True,
         answer_size: int = 0,
-    ) -> Reply:
+    ) -> Reply[R]:
         """Send a request with a payload of at most `PAYLOAD_SIZE_MAX` bytes, and return the reply.
 
         The call waits while too many requests are in flight. The buffers of `payload` must stay unchanged until it
         returns. Cancellation withdraws a request whose transmission has not begun.
+
+        The reply has the type that the request names, or else `ProtocolError` is raised. A program may also send a
+        plain `Message`, whose reply can have any type that the session knows.
 
         Raises the error that the other side has replied with, `DeadlineError` after `timeout` seconds without
         progress, and `LostConnectionError` when the session ends. After the last two, the request may or may not have
@@ -330,15 +335,15 @@ class Session:
         size: int,
         answer_size: int,
         on_sent: Callable[[], None] | None = None,
-    ) -> Reply:
+    ) -> Reply[Any]:
         if self.closed:
             raise self._lost()
         head = self._codec.encode(Type.REQUEST, request, message, size)
         await self._call_limits.enter(size, answer_size)
         if self.closed:
             raise self._lost()
-        reply: asyncio.Future[Reply] = self._loop.create_future()
-        self._calls[request] = _Call(size, answer_size, reply)
+        reply: asyncio.Future[Reply[Any]] = self._loop.create_future()
+        self._calls[request] = _Call(message, size, answer_size, reply)
         self.used_at = self._loop.time()
         outgoing = self.channel.send((head, *payload), on_sent)
         try:
@@ -364,21 +369,24 @@ class Session:
             raise ProtocolError("The other side sent an answer without a request.")
         if not call.reply.done():
             # The call is still registered here, so that it fails with the session if the answer is malformed.
-            self._resolve_reply(envelope, call.reply)
+            self._resolve_reply(envelope, call)
         del self._calls[envelope.request]
         self._call_limits.leave(call.size, call.answer_size)
         self._close_if_retired()
 
-    def _resolve_reply(self, envelope: Envelope, reply: asyncio.Future[Reply]) -> None:
+    def _resolve_reply(self, envelope: Envelope, call: _Call) -> None:
+        if call.reply_type and envelope.code not in (call.reply_type.code, Failure.code):
+            call.reply.set_exception(ProtocolError("The other side sent a reply that does not fit the request."))
+            return
         try:
-            body = self._codec.decode(envelope)
+            body = self._codec.decode(envelope, call.reply_type)
         except UnknownKindError as error:
-            reply.set_exception(error)
+            call.reply.set_exception(error)
             return
         if isinstance(body, Failure):
-            reply.set_exception(body.as_error())
+            call.reply.set_exception(body.as_error())
         else:
-            reply.set_result(Reply(body, envelope.payload))
+            call.reply.set_result(Reply(body, envelope.payload))
 
     def _close_if_retired(self) -> None:
         """End a retired session when nothing is under way."""

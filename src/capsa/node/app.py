@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 from msgspec import Struct
 
-from capsa.core.control.commands import COMMAND_MESSAGES
+from capsa.core.control.commands import PairSession
 from capsa.core.health.event_log import Observation
 from capsa.core.ids import NodeId
 from capsa.core.wire.envelope import Codec
@@ -151,10 +151,13 @@ class Node:
         )
         self._observer = NodeObserver(context, peers, replication, maintenance, targets)
         handlers = PeerHandlers(context, peers, replication, maintenance, disk_watch)
+        peers.pool.set_messages(handlers.requests)
         shortcuts = Shortcuts(control.handle)
         self.answer = shortcuts.answer
         self._maintenance, self._control = maintenance, control
-        commands = self._commands = CommandServer(shortcuts.handle, COMMAND_MESSAGES, on_close=control.closed)
+        commands = self._commands = CommandServer(
+            shortcuts.handle, (PairSession, *control.requests), on_close=control.closed
+        )
 
         async with TaskGroup() as group:
             group.create_task(context.storage.guests.run())

@@ -164,6 +164,8 @@ class PeerHandlers(Component):
             ProbeFor: peers.gossiper.prober.probe_for,
             Stopping: peers.gossiper.prober.note_stopping,
         }
+        self.requests = tuple(self._handlers)
+        """The types of all requests that another node may send."""
 
     async def handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
         """Answer one request; raises a `CapsaError`, which becomes the typed reply."""

@@ -6,14 +6,9 @@ from collections import ChainMap
 from collections.abc import Callable, Mapping
 from typing import cast
 
-from capsa.core.gossip.quorum import QUORUM_MESSAGES
 from capsa.core.ids import NodeId
 from capsa.core.members.features import ABILITIES, METERED, NEEDS_QUORUM, RELAY
-from capsa.core.members.secrets import SECRET_MESSAGES
-from capsa.core.messages import PEER_MESSAGES, Hello, Message
-from capsa.core.peers.relays import RELAY_MESSAGES
-from capsa.core.peers.rumours import PROBE_MESSAGES
-from capsa.core.publications import PUBLICATION_MESSAGES
+from capsa.core.messages import Hello, Message
 from capsa.net.base import Transport
 from capsa.net.lan import Discovery
 from capsa.net.pool import VERSION, Pool, SessionMaker
@@ -86,14 +81,6 @@ class PeerStack:
             Identity(context, members, secrets),
             self._handle,
             entropy=entropy,
-            messages=(
-                *PEER_MESSAGES,
-                *RELAY_MESSAGES,
-                *PROBE_MESSAGES,
-                *SECRET_MESSAGES,
-                *PUBLICATION_MESSAGES,
-                *QUORUM_MESSAGES,
-            ),
             greet=self._greet,
             check_hello=self.outdated.check,
             on_open=self._opened,

@@ -9,12 +9,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
-from typing import Final
+from typing import Final, cast
 
 from capsa.core.messages import (
     BODY_SIZE_MAX,
     PAYLOAD_SIZE_MAX,
-    PEER_MESSAGES,
     Failure,
     Get,
     Got,
@@ -24,7 +23,8 @@ from capsa.core.messages import (
     Pong,
     Put,
     PutDone,
-    Released,
+    Release,
+    Request,
 )
 from capsa.errors import (
     CapsaError,
@@ -40,7 +40,6 @@ from capsa.net.rpc import (
     REQUEST_BYTES_MAX,
     REQUESTS_MAX,
     Answer,
-    Reply,
 )
 from capsa.net.session import Handler, Session
 from capsa.runtime import TaskGroup
@@ -49,8 +48,8 @@ from capsa.testing.transports import pattern
 Joiner = Callable[[Handler, Handler], AbstractAsyncContextManager[tuple[Session, Session]]]
 SessionCheck = Callable[[Joiner], Awaitable[None]]
 
-MESSAGES: Final = tuple(message for message in PEER_MESSAGES if message is not Released)
-"""The message types that the sessions under test know. `Released` is left out, to test an unknown type."""
+MESSAGES: Final = (Get, Have, Ping, Put)
+"""The requests that the sessions under test know."""
 
 _MIB: Final = 1024 * 1024
 _TIMEOUT: Final = 30.0
@@ -202,16 +201,25 @@ async def check_an_answer_past_its_bounds_is_a_failure(join: Joiner) -> None:
         for number in answers:
             assert type(await _error_of(near.call(Ping(number), timeout=_TIMEOUT))) is ProtocolError
             message, _ = answers[1]
-            assert type(await _error_of(far.call(message, timeout=_TIMEOUT))) is ProtocolError
+            assert type(await _error_of(far.call(cast("Request[Message]", message), timeout=_TIMEOUT))) is ProtocolError
         assert (await near.call(Ping(3), timeout=_TIMEOUT)).body == Pong(3)
         assert near.idle and not far.closed
 
 
 async def check_an_unknown_kind_gets_a_typed_error(join: Joiner) -> None:
     async with join(echo, echo) as (near, _):
-        error = await _error_of(near.call(Released(), (pattern(100_000),), timeout=_TIMEOUT))
+        error = await _error_of(near.call(Release(b""), (pattern(100_000),), timeout=_TIMEOUT))
         assert type(error) is UnknownKindError
         assert (await near.call(Ping(1), timeout=_TIMEOUT)).body == Pong(1)
+
+
+async def check_a_reply_of_another_type_fails_only_its_call(join: Joiner) -> None:
+    async def always_pong(session: Session, message: Message, payload: memoryview) -> Answer:
+        return Pong(), ()
+
+    async with join(echo, always_pong) as (near, _):
+        assert type(await _error_of(near.call(Get(bytes(32)), timeout=_TIMEOUT))) is ProtocolError
+        assert (await near.call(Ping(), timeout=_TIMEOUT)).body == Pong()
 
 
 async def check_a_deadline_ends_a_call_and_not_the_session(join: Joiner) -> None:
@@ -305,7 +313,7 @@ async def check_a_failure_is_not_an_answer(join: Joiner) -> None:
         assert error.message == "Something new went wrong."
 
 
-async def _error_of(call: Awaitable[Reply]) -> CapsaError:
+async def _error_of(call: Awaitable[object]) -> CapsaError:
     try:
         await call
     except CapsaError as error:
@@ -330,6 +338,7 @@ SESSION_CHECKS: tuple[SessionCheck, ...] = (
     check_a_bug_in_a_handler_is_answered,
     check_an_answer_past_its_bounds_is_a_failure,
     check_an_unknown_kind_gets_a_typed_error,
+    check_a_reply_of_another_type_fails_only_its_call,
     check_a_deadline_ends_a_call_and_not_the_session,
     check_a_call_may_be_cancelled_at_any_moment,
     check_the_end_fails_calls_on_both_sides,

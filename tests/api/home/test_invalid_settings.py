@@ -18,7 +18,7 @@ from capsa.api.runtime import SystemClock
 from capsa.api.schedule.run import run_scheduled_backup
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.core.backup.history import FolderHistory
-from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.control.commands import EmptyBin
 from capsa.core.schedule import RunOrder
 from capsa.errors import UsageError
 from tests.api.household import fill, household, put
@@ -124,7 +124,7 @@ def test_a_node_that_started_with_invalid_settings_empties_its_bin_for_nobody(ho
         async with connect_home(home) as connection:
             link = link_to_node(connection.home)
             try:
-                await link.ask(EmptyBin(), BinEmptied)
+                await link.ask(EmptyBin())
             finally:
                 link.close()
 

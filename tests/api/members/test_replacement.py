@@ -20,8 +20,8 @@ from capsa.api.members.network import ask_peers
 from capsa.api.members.replacement import list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ask_members
-from capsa.core.control.commands import Greet, Greeted
-from capsa.core.control.members import ListStatements, StatementList
+from capsa.core.control.commands import Greet
+from capsa.core.control.members import ListStatements
 from capsa.core.gossip.values import digest_of
 from capsa.core.health.diagnosis.machine import DiskFacts
 from capsa.core.ids import format_id
@@ -190,7 +190,7 @@ async def test_a_revoked_computer_that_is_found_says_so_and_gives_up_what_it_nev
         await house.network.up("ann")
 
         async def knows():
-            return (await ann.link.ask(Greet(), Greeted)).shut_out
+            return (await ann.link.ask(Greet())).shut_out
 
         await until(knows)
         stored = await house.command("ann", "put", "-r", str(fill(tmp_path / "late", "note")))
@@ -216,5 +216,5 @@ async def test_a_malformed_statement_that_nodes_pass_on_keeps_nobody_from_revoki
             state.execute("INSERT INTO statements (digest, signed) VALUES (?, ?)", (digest_of(malformed), malformed))
         await house.network.up("ann")
         ann = await house.connect("ann")
-        assert malformed in (await ann.link.ask(ListStatements(b""), StatementList)).statements
+        assert malformed in (await ann.link.ask(ListStatements(b""))).statements
         assert (await revoke(ann, "bob")).changed

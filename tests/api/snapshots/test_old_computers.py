@@ -22,8 +22,8 @@ from capsa.client.copies.counts import ask_copies
 from capsa.client.listings.snapshots import open_snapshot, read_snapshots
 from capsa.client.scan.jobs import ignore_progress
 from capsa.client.snapshots.recorder import SnapshotFiles
-from capsa.core.control.catalog import FindReleased, MembersSynced, ReleasedFound, SyncWithMembers
-from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.control.catalog import FindReleased, SyncWithMembers
+from capsa.core.control.commands import EmptyBin
 from capsa.core.ids import format_id
 from capsa.core.snapshots.record import SnapshotState
 from capsa.core.snapshots.rules import KeepRules
@@ -74,14 +74,14 @@ async def claims_of(connection):
 
 async def until_released(connection, claims):
     async def are_released():
-        return len((await connection.link.ask(FindReleased(claims), ReleasedFound)).indexes) == len(claims)
+        return len((await connection.link.ask(FindReleased(claims))).indexes) == len(claims)
 
     await until(are_released)
 
 
 async def read_gone(house, connection, snapshot, target):
     """What a snapshot has of the large file, once the friend has deleted all that nothing claims."""
-    await (await house.connect("bob")).link.ask(EmptyBin(), BinEmptied)
+    await (await house.connect("bob")).link.ask(EmptyBin())
     then = await catalog_at(connection, snapshot, "docs")
     await get_file(then, "docs/gone", target, version=None, overwrite=True, progress=ignore_progress)
     return target.read_bytes()
@@ -165,7 +165,7 @@ async def test_two_computers_that_take_files_out_at_once_lose_no_other(tmp_path,
     async with after_the_loss(tmp_path) as (house, new, _):
         other = await house.recover("other")
         await revoke(new, "ann")
-        await other.link.ask(SyncWithMembers(), MembersSynced)
+        await other.link.ask(SyncWithMembers())
         claims, both, claim = await claims_of(new), asyncio.Barrier(2), Claimer.claim
 
         async def in_step(claimer, requests):
@@ -175,7 +175,7 @@ async def test_two_computers_that_take_files_out_at_once_lose_no_other(tmp_path,
 
         monkeypatch.setattr(Claimer, "claim", in_step)
         await asyncio.gather(*(remove(one, "docs/diary", from_snapshots=True) for one in (new, other)))
-        await new.link.ask(SyncWithMembers(), MembersSynced)
+        await new.link.ask(SyncWithMembers())
         await make_snapshot(new, "docs")
         *old, _ = await list_snapshots(new)
         assert {*(await shown(new))[:-1]} == {"gone letter"} and len({one.created for one in old}) == 2
@@ -223,7 +223,7 @@ async def test_they_are_listed_while_the_others_are_off_or_said_to_be_hidden(tmp
         await make_snapshot(ann, "docs")
         await house.lose("ann")
         await replace_computer(await house.recover("new"), "ann")
-        await early.link.ask(SyncWithMembers(), MembersSynced)
+        await early.link.ask(SyncWithMembers())
         await early.contents()
         for name in ("bob", "new"):
             await house.lose(name)

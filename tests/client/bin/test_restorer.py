@@ -93,19 +93,19 @@ class Bench:
             sizes = tuple([len(await client.link.fetch(block)) for block in blocks])
             item = ClaimItem(ClaimId(bytes(15) + b"!"), 0, 0, tuple(blocks), sizes)
             part = make_part(member.keys.signing, self.grid.network, member.device.node, 0, [item])
-            await client.link.ask(c.Commit(part.signed), c.Committed)
+            await client.link.ask(c.Commit(part.signed))
 
         await self.grid.run("ann", work)
 
     async def status(self) -> StatusReply:
-        return await self.grid.run("ann", lambda client: client.link.ask(Status(), StatusReply))
+        return await self.grid.run("ann", lambda client: client.link.ask(Status()))
 
     def now(self) -> float:
         return self.grid.host("ann").clock.now()
 
     async def empty(self, *names: str) -> None:
         for name in names or self.names:
-            await self.grid.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
+            await self.grid.run(name, lambda client: client.link.ask(c.EmptyBin()))
 
     async def view(self, path: str) -> PathView:
         async def work(client: SimulatedClient) -> PathView:

@@ -32,7 +32,7 @@ def published(client: Client, monkeypatch: pytest.MonkeyPatch) -> list[c.Publish
     async def ask_and_note[M: Message](session: Session, message: Message, answer: type[M]) -> M:
         if isinstance(message, c.PublishHead):
             told.append(message)
-        return await ask_on(session, message, answer)
+        return await ask_on(session, message)
 
     monkeypatch.setattr(client.link, "ask_on", ask_and_note)
     return told

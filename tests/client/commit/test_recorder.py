@@ -29,7 +29,7 @@ async def test_a_head_is_complete_only_if_the_one_it_builds_on_was(
         async def call_where_pages_are_short[M: Message](
             message: Message, answer: type[M], payload: Sequence[Buffer] = ()
         ) -> tuple[M, memoryview, Session]:
-            told, data, session = await call(message, answer, payload)
+            told, data, session = await call(message, payload)
             if isinstance(told, c.HeadLockTaken):
                 taken.append(told)
                 told = told if base_complete else replace(told, complete=b"")
@@ -38,7 +38,7 @@ async def test_a_head_is_complete_only_if_the_one_it_builds_on_was(
         async def ask_and_note[M: Message](session: Session, message: Message, answer: type[M]) -> M:
             if isinstance(message, c.PublishHead):
                 published.append(message)
-            return await ask_on(session, message, answer)
+            return await ask_on(session, message)
 
         await ann.put(one, "one")
         monkeypatch.setattr(ann.link, "call", call_where_pages_are_short)

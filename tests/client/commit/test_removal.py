@@ -105,7 +105,7 @@ async def test_many_go_with_few_heads_and_one_after_the_other(tmp_path: Path, mo
         outcomes = await remove_under(ann, "a")
         assert [one.path for one in outcomes] == names
         assert await paths_of(ann) == beside[1:]
-        [head] = (await ann.link.ask(c.Heads(), c.HeadsReply)).heads
+        [head] = (await ann.link.ask(c.Heads())).heads
         number = Head.parse(head, network.home("ann").network).sequence
         assert number == 1 + 4, "one for the puts, four for the removals"
         assert await remove_under(ann, "a") == []

@@ -334,8 +334,8 @@ async def test_a_put_whose_head_was_published_unanswered_reports_all_copies(tmp_
     async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
         ask, heads = ann.link.ask_on, []
 
-        async def lose_the_answer(session, message, reply):
-            answer = await ask(session, message, reply)
+        async def lose_the_answer(session, message):
+            answer = await ask(session, message)
             if isinstance(message, PublishHead):
                 heads.append(message)
                 raise LostConnectionError("The node went away.")

@@ -12,6 +12,7 @@ from capsa.client.link import ControlClient
 from capsa.core.claims import ClaimItem
 from capsa.core.control.commands import Kept, Wanted
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, block_id
+from capsa.core.messages import Request
 
 
 class Home(Signer):
@@ -21,8 +22,8 @@ class Home(Signer):
         self._both_asked = asyncio.Event()
         self._first_told = asyncio.Event()
 
-    async def ask(self, message: object, answer: type[Kept | Wanted], payload: object = ()) -> Kept | Wanted:
-        return answer(())
+    async def ask(self, message: Request[Kept | Wanted], payload: object = ()) -> Kept | Wanted:
+        return message.reply_type()(())
 
     async def commit(self, number: int, items: Sequence[ClaimItem], *, wait: bool = True) -> list[int]:
         if number == 0:

@@ -160,7 +160,7 @@ async def test_holders_get_batches_of_the_size_that_the_home_asks_for(
 async def test_equal_chunks_of_a_batch_are_sent_and_counted_once() -> None:
     asked: list[StoreBlocks] = []
 
-    async def ask(message: StoreBlocks, answer: type, payload: Sequence[Buffer]) -> Kept:
+    async def ask(message: StoreBlocks, payload: Sequence[Buffer]) -> Kept:
         asked.append(message)
         return Kept(tuple(range(len(message.ids))), 3)
 

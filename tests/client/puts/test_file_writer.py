@@ -13,9 +13,9 @@ from capsa.client.encode.upload import BUFFERS
 from capsa.client.scan.jobs import Job, PutOptions, Stored
 from capsa.client.scan.sources import StreamSource
 from capsa.core.claims import ClaimItem, ReleaseNote, make_part, make_release
-from capsa.core.control.commands import Commit, Committed, Done, EndClaims, Kept, ScheduleRelease, StoreBlocks
+from capsa.core.control.commands import Commit, EndClaims, ScheduleRelease, StoreBlocks
 from capsa.core.ids import BlockId, Buffer, ClaimId, NetworkId, block_id
-from capsa.core.messages import GetReleases, Message, Releases
+from capsa.core.messages import GetReleases, Message
 from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError
 from tests.node.liar import lying
@@ -139,7 +139,7 @@ async def test_more_copies_make_a_new_claim_and_release_the_old(tmp_path: Path) 
             assert await eye.proven(holder, blocks) == len(blocks)
         [newest] = [claim for claim, item in files.items() if item.copies == 2]
         note = make_release(network.owner("ann").signing, eye.config.network, [newest])
-        await ann.link.ask(EndClaims(note.signed), Done)
+        await ann.link.ask(EndClaims(note.signed))
 
         async def unclaimed() -> bool:
             return not await eye.proven("bob", blocks) and not await eye.proven("cid", blocks)
@@ -154,7 +154,7 @@ async def test_an_old_claim_stays_until_the_new_one_has_as_many_copies(tmp_path:
 
     async def ask[M: Message](message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
         asked.append(message)
-        return (await link.call(message, answer, payload))[0]
+        return (await link.call(message, payload))[0]
 
     async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
         stored = await ann.put(source, "film.bin", copies=1)
@@ -184,16 +184,16 @@ async def test_a_released_claim_with_retention_keeps_its_blocks(tmp_path: Path) 
     async with live(tmp_path, "ann bob", copies=1) as network, lying(network, "eye", capacity=0) as eye:
         async with network.client("ann") as ann:
             claim = ClaimId(bytes(16))
-            await ann.link.ask(StoreBlocks(claim, 1, (block,), (len(data),)), Kept, [data])
+            await ann.link.ask(StoreBlocks(claim, 1, (block,), (len(data),)), [data])
             item = ClaimItem(claim, 1, 2**40, (block,), (len(data),))
             key, home = network.owner("ann").signing, network.node("ann")
             part = make_part(key, eye.config.network, home, 0, [item])
-            assert (await ann.link.ask(Commit(part.signed), Committed)).durable == (2,)
-            await ann.link.ask(EndClaims(make_release(key, eye.config.network, [claim]).signed), Done)
+            assert (await ann.link.ask(Commit(part.signed))).durable == (2,)
+            await ann.link.ask(EndClaims(make_release(key, eye.config.network, [claim]).signed))
 
             async def released() -> bool:
                 ask = GetReleases(key.public, (claim,))
-                return bool((await eye.ask("bob", ask, Releases)).releases)
+                return bool((await eye.ask("bob", ask)).releases)
 
             await until(released)
         await network.down("ann")

@@ -17,7 +17,7 @@ from capsa.client.scan.jobs import PutOptions
 from capsa.client.snapshots.earlier_versions import find_shown_only_by
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.catalog.scan import PathRange
-from capsa.core.control.claims import BatchClaims, ClaimBlocks, ClaimsOfBatch, ListClaimBlocks
+from capsa.core.control.claims import BatchClaims, ListClaimBlocks
 from capsa.core.control.commands import PublishHead
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.snapshots.listing import UNCLAIMED
@@ -35,8 +35,8 @@ async def test_a_head_that_a_node_published_as_it_went_away_is_not_published_aga
         link, heads = home.client.link, list[bytes]()
         ask = link.ask_on
 
-        async def ask_once(session: Any, message: Any, reply: Any) -> Any:
-            answer = await ask(session, message, reply)
+        async def ask_once(session: Any, message: Any) -> Any:
+            answer = await ask(session, message)
             if isinstance(message, PublishHead):
                 heads.append(message.head)
                 if len(heads) <= 2:
@@ -47,7 +47,7 @@ async def test_a_head_that_a_node_published_as_it_went_away_is_not_published_aga
         made = await home.service.make()
         [found] = await read_snapshots(link, await home.client.files.catalog.contents())
         assert found.record == made.record and not found.others
-        assert (await link.ask(ListClaimBlocks((ClaimId(found.entry.claim),)), ClaimBlocks)).blocks == (1,)
+        assert (await link.ask(ListClaimBlocks((ClaimId(found.entry.claim),)))).blocks == (1,)
 
 
 async def claim_nothing(_: Claimer, requests: Sequence[ClaimRequest]) -> ClaimResult:
@@ -116,7 +116,7 @@ async def test_a_lost_page_of_the_snapshot_before_has_all_claimed_anew(
         await home.put("two", "two")
         second = await home.service.make()
         assert await home.keys(second) == ["one", "two"] and second.record.files == 2
-        assert len((await link.ask(BatchClaims(second.record.batch), ClaimsOfBatch)).claims) == 3
+        assert len((await link.ask(BatchClaims(second.record.batch))).claims) == 3
 
 
 @pytest.mark.gate

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from capsa.client.listings.snapshots import read_snapshots, recount
-from capsa.core.control.claims import BatchClaims, ClaimsOfBatch
+from capsa.core.control.claims import BatchClaims
 from capsa.core.control.commands import Copies
 from capsa.core.snapshots.record import SHARED
 from tests.client.snapshots.archives import archive
@@ -53,7 +53,7 @@ async def test_forgetting_releases_what_nothing_else_shows(tmp_path: Path) -> No
         contents = await home.client.files.catalog.contents()
         assert await read_snapshots(home.client.link, contents) == []
         for one in (first, second, third):
-            assert not (await home.client.link.ask(BatchClaims(one.record.batch), ClaimsOfBatch)).claims
+            assert not (await home.client.link.ask(BatchClaims(one.record.batch))).claims
 
 
 @pytest.mark.gate
@@ -84,9 +84,9 @@ async def test_what_snapshots_share_is_counted_once(tmp_path: Path, monkeypatch:
         link, asked = home.client.link, list[bytes]()
         ask = link.ask
 
-        async def noting(message: Any, reply: Any) -> Any:
+        async def noting(message: Any) -> Any:
             asked.extend(message.claims if isinstance(message, Copies) else ())
-            return await ask(message, reply)
+            return await ask(message)
 
         monkeypatch.setattr(link, "ask", noting)
         assert [one.record.lacking for one in await recount(link, made, network.node("ann"))] == [2, 2, 2]

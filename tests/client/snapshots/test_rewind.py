@@ -14,8 +14,8 @@ from capsa.client.snapshots.rewind import ThinnedOutError
 from capsa.core.catalog.heads import make_head
 from capsa.core.catalog.scan import PathRange
 from capsa.core.control import commands as c
-from capsa.core.control.claims import BinShares, DescribeBin
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.claims import DescribeBin
+from capsa.core.control.status import Status
 from capsa.errors import NotFoundError, RefusedError, UnreachableError
 from capsa.testing.world.members import TIMING
 from capsa.testing.world.world import simulate
@@ -122,7 +122,7 @@ def test_a_holder_that_takes_nothing_new_gives_back_its_bin(limit):
 async def test_the_holder_decides_how_long_the_way_back_is(world):
     ann = await Story(world).begin()
     await ann.ravage()
-    [share] = (await ann.grid.run("ben", lambda client: client.link.ask(DescribeBin(), BinShares))).owners
+    [share] = (await ann.grid.run("ben", lambda client: client.link.ask(DescribeBin()))).owners
     assert share.name == "ann" and share.size > len(FIRST + SECOND + GONE)
     assert ann.good + BIN < share.until < ann.good + BIN + ROUND
     await asyncio.sleep(BIN + 3 * ROUND)
@@ -135,7 +135,7 @@ async def test_status_has_the_shortest_bin_of_the_holders(world):
     ann = Story(world, "ann ben cat", timing=replace(TIMING, bin=9 * 86400.0))
     ann.grid.change("cat", timing=TIMING)
     await ann.begin()
-    status = await ann.grid.run("ann", lambda client: client.link.ask(Status(), StatusReply))
+    status = await ann.grid.run("ann", lambda client: client.link.ask(Status()))
     assert (status.bin_days, status.shortest_bin) == (1, 9)
 
 
@@ -196,7 +196,7 @@ async def test_a_head_that_cannot_be_opened_locks_no_computer_out(world):
 
     async def work(client):
         owner, contents = client.files.recorder.owner, await client.files.catalog.contents()
-        taken, previous = await client.link.ask(c.TakeHeadLock(), c.HeadLockTaken), contents.newest[owner.device].ref
+        taken, previous = await client.link.ask(c.TakeHeadLock()), contents.newest[owner.device].ref
         keys = SimpleNamespace(signing=owner.keys.signing, catalog=bytes(32))
         fields = {"root": contents.roots[owner.device], "entries": 1, "seen": {}, "created": 1, "lamport": 0}
         head = make_head(
@@ -208,7 +208,7 @@ async def test_a_head_that_cannot_be_opened_locks_no_computer_out(world):
             complete=previous,
             **fields,
         )
-        await client.link.ask(c.PublishHead(head.signed, (), True), c.HeadPublished)
+        await client.link.ask(c.PublishHead(head.signed, (), True))
 
     await ann.grid.run("ann", work)
     await ann.replace_computer()

@@ -63,7 +63,7 @@ class Story:
             await service.remove_paths([PathRange.under("docs/")], await self.snapshots(client))
             assert not [one async for one in client.files.remover.remove(list(GARBAGE)) if one.error]
             await service.forget(await self.snapshots(client))
-            await client.link.ask(c.EmptyBin(), c.BinEmptied)
+            await client.link.ask(c.EmptyBin())
 
         await self.grid.run("ann", work)
         await asyncio.sleep(20)
@@ -74,13 +74,13 @@ class Story:
         async def work(client):
             owner = client.files.recorder.owner
             for _ in range(count):
-                taken = await client.link.ask(c.TakeHeadLock(), c.HeadLockTaken)
+                taken = await client.link.ask(c.TakeHeadLock())
                 previous = (await client.files.catalog.contents()).newest[owner.device].ref
                 fields = {"root": None, "entries": 0, "complete": previous, "seen": {}, "created": 1, "lamport": 0}
                 head = make_head(
                     owner.keys, owner.network, device=owner.device, sequence=taken.sequence, previous=previous, **fields
                 )
-                await client.link.ask(c.PublishHead(head.signed, (), True), c.HeadPublished)
+                await client.link.ask(c.PublishHead(head.signed, (), True))
                 await asyncio.sleep(1)
 
         await self.grid.run("ann", work)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from itertools import permutations
 
+import pytest
+
 from capsa.core.gossip.sync import Gossip
-from capsa.core.members.features import FEATURES, latest_features
+from capsa.core.members.features import ABILITIES, FEATURES, is_supported, latest_features
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import FEATURES_MAX, revoke, sign_features
 from capsa.core.messages import Sync
@@ -56,3 +58,36 @@ def test_what_a_device_said_it_can_goes_with_it() -> None:
 def test_what_this_version_can_fits_a_statement() -> None:
     assert 0 < len(FEATURES) <= FEATURES_MAX
     assert len(set(FEATURES)) == len(FEATURES)
+
+
+FLAGS_OF_0_6_0 = [
+    "growth",
+    "succession",
+    "secrets",
+    "packs",
+    "repair",
+    "sums",
+    "retention",
+    "relayed",
+    "dial-back",
+    "probes",
+    "publications",
+    "large-records",
+    "disk-checks",
+    "quorum",
+    "claim-blocks",
+]
+
+
+def test_this_release_announces_every_flag_that_the_previous_release_asks_for() -> None:
+    assert set(ABILITIES) >= set(FLAGS_OF_0_6_0)
+
+
+def test_the_previous_release_and_later_ones_are_supported() -> None:
+    assert is_supported(FLAGS_OF_0_6_0)
+    assert is_supported([*FLAGS_OF_0_6_0, "a later flag"])
+
+
+@pytest.mark.parametrize("missing", FLAGS_OF_0_6_0)
+def test_a_node_that_lacks_a_flag_of_the_previous_release_is_not_supported(missing: str) -> None:
+    assert not is_supported(set(FLAGS_OF_0_6_0) - {missing})

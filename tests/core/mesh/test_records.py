@@ -9,9 +9,9 @@ import pytest
 
 from capsa.core.keys import DeviceKey
 from capsa.core.mesh import directory
-from capsa.core.mesh.messages import MESH_MESSAGES
 from capsa.core.mesh.records import PeerFacts, parse_record, sign_record
 from capsa.errors import IntegrityError
+from tests.messages import MESH_MESSAGES
 
 VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "peers.json").read_text("utf-8"))
 NETWORK = bytes(32)

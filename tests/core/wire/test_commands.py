@@ -7,11 +7,11 @@ import json
 import msgspec
 import pytest
 
-from capsa.core.control.commands import COMMAND_MESSAGES
 from capsa.core.wire.envelope import Codec
 from capsa.errors import ProtocolError
 from tests.core.wire.samples import body
 from tests.fuzz.targets.notes import vectors_of
+from tests.messages import COMMAND_MESSAGES
 
 CODEC = Codec(COMMAND_MESSAGES)
 _SUBJECTS = ("adjustments", "commits", "drills", "grades", "inheritance", "last_copies", "packs", "visits", "way_back")

@@ -9,19 +9,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from capsa.core.gossip.quorum import QUORUM_MESSAGES
-from capsa.core.members.secrets import SECRET_MESSAGES
-from capsa.core.messages import PEER_MESSAGES, Message, Ping, Pong
-from capsa.core.peers.relays import RELAY_MESSAGES
-from capsa.core.publications import PUBLICATION_MESSAGES
+from capsa.core.messages import Hello, Message, Ping, Pong
 from capsa.core.wire.envelope import Codec, parse_envelope
 from capsa.errors import ProtocolError, UnknownKindError
 from tests.core.wire.samples import body
 from tests.fuzz.targets.wire import sample
+from tests.messages import COMMAND_MESSAGES, PEER_MESSAGES
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "envelope.json").read_text())
-MESSAGES = (*PEER_MESSAGES, *RELAY_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES, *QUORUM_MESSAGES)
-CODEC = Codec(MESSAGES)
+CODEC = Codec(PEER_MESSAGES)
 
 
 @pytest.mark.parametrize("vector", VECTORS["messages"], ids=lambda vector: vector["kind"])
@@ -56,7 +52,7 @@ def test_fields_of_a_later_version_are_ignored() -> None:
     assert CODEC.decode(body(Pong.code, msgspec.msgpack.encode([5, "new", {}]))) == Pong(5)
 
 
-@pytest.mark.parametrize("kind", MESSAGES)
+@pytest.mark.parametrize("kind", PEER_MESSAGES)
 def test_every_message_and_all_in_it_may_have_further_fields(kind: type[Message]) -> None:
     plain, later = (
         msgspec.msgpack.encode(sample(msgspec.inspect.type_info(kind), *further))
@@ -74,4 +70,13 @@ def test_a_code_that_is_not_ours() -> None:
 
 
 def test_every_message_has_a_code_of_its_own() -> None:
-    assert len({message.code for message in MESSAGES}) == len(MESSAGES)
+    assert len({message.code for message in PEER_MESSAGES}) == len(PEER_MESSAGES)
+
+
+def test_no_two_messages_of_a_node_share_a_code() -> None:
+    kinds = {*PEER_MESSAGES, *COMMAND_MESSAGES}
+    assert len({kind.code for kind in kinds}) == len(kinds)
+
+
+def test_a_request_names_its_reply_also_before_that_is_defined() -> None:
+    assert (Ping.reply_type(), Hello.reply_type()) == (Pong, Hello)

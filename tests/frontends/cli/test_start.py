@@ -17,7 +17,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings
 from capsa.client.scan.jobs import PutOptions, Stored
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.errors import HomeError, HomeInUseError
 from capsa.frontends.cli.node_process import run_node
 from capsa.frontends.cli.start import connect_command
@@ -66,7 +66,7 @@ async def test_a_command_without_a_node_becomes_one_and_leaves_nothing_behind(tm
     source = write(tmp_path / "note.bin", noise(100))
     for _ in range(2):
         async with connect_command(options_of(home.root), keys=True) as context:
-            assert not (await context.link.ask(Status(), StatusReply)).serving
+            assert not (await context.link.ask(Status())).serving
             assert (await put(context, source)).error is None
         assert not (home.root / "control.sock").exists()
         with home.locked():
@@ -76,7 +76,7 @@ async def test_a_command_without_a_node_becomes_one_and_leaves_nothing_behind(tm
 async def test_a_command_talks_to_the_node_that_is_up(tmp_path: Path) -> None:
     home = await lay_out(tmp_path)
     async with up(home.root), connect_command(options_of(home.root), keys=True) as context:
-        assert (await context.link.ask(Status(), StatusReply)).serving
+        assert (await context.link.ask(Status())).serving
 
 
 async def test_an_absent_home_is_said_at_once(tmp_path: Path) -> None:

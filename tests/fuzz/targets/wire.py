@@ -9,19 +9,12 @@ from typing import Final
 
 import msgspec
 
-from capsa.core.control.commands import COMMAND_MESSAGES
-from capsa.core.gossip.quorum import QUORUM_MESSAGES
 from capsa.core.gossip.sync import Gossip
 from capsa.core.keys import DeviceKey
 from capsa.core.members.roster import Roster
-from capsa.core.members.secrets import SECRET_MESSAGES
-from capsa.core.mesh.messages import MESH_MESSAGES
 from capsa.core.mesh.records import PeerFacts, parse_record, sign_record
-from capsa.core.messages import PEER_MESSAGES, Message, Sync
+from capsa.core.messages import Message, Sync
 from capsa.core.peers.announcements import Announcer
-from capsa.core.peers.relays import RELAY_MESSAGES
-from capsa.core.peers.rumours import PROBE_MESSAGES
-from capsa.core.publications import PUBLICATION_MESSAGES
 from capsa.core.signatures import encode_signed
 from capsa.core.wire.envelope import Codec, Type, parse_envelope
 from capsa.core.wire.frames import FrameReader, FrameWriter, Outgoing
@@ -37,6 +30,7 @@ from tests.core.cast import seed
 from tests.core.genuine import CAST, HEAD, RECORD
 from tests.fuzz.mutations import odd_fields
 from tests.fuzz.target import Target
+from tests.messages import COMMAND_MESSAGES, MESH_MESSAGES, PEER_MESSAGES
 from tests.node.proofs import STATIC, judge, proofs
 
 _ENVELOPE: Final = struct.Struct(">BBHIII")
@@ -45,14 +39,6 @@ _KEY_SIZE: Final = 32
 _PAYLOAD: Final = b"payload"
 _BULK_MAX: Final = 64 * 1024
 _PORTION: Final = 7
-_BETWEEN_NODES: Final = (
-    *PEER_MESSAGES,
-    *RELAY_MESSAGES,
-    *PROBE_MESSAGES,
-    *SECRET_MESSAGES,
-    *PUBLICATION_MESSAGES,
-    *QUORUM_MESSAGES,
-)
 _ANNOUNCER: Final = Announcer(seed("network"))
 _PEER: Final = sign_record(DeviceKey(seed("peer")), seed("network"), PeerFacts(bytes(16), "Ann", ("tcp://ann:1",)))
 _SYNCS: Final = Codec((Sync,))
@@ -255,7 +241,7 @@ TARGETS: Final = [
     Target("records", _records, _switching, 500),
     Target("frames", _frames, _streams, 2_000),
     Target("envelope of a message", _envelope, _envelopes, 2_000),
-    Target("message between nodes", _messages(_BETWEEN_NODES), lambda: _one_of_each(_BETWEEN_NODES), 4_000),
+    Target("message between nodes", _messages(PEER_MESSAGES), lambda: _one_of_each(PEER_MESSAGES), 4_000),
     Target("message of a command", _messages(COMMAND_MESSAGES), lambda: _one_of_each(COMMAND_MESSAGES), 4_000),
     Target("sync", _sync, _syncs, 500),
     Target("name in a local network", _announcement, lambda: [_announced(b"n" * 8).encode()], 2_000),

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.control.commands import Kept, StoreBlocks
+from capsa.core.control.commands import StoreBlocks
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.ids import NodeId, block_id
 from capsa.errors import NotFoundError, UnreachableError
@@ -134,7 +134,7 @@ async def test_small_blocks_come_together_from_here_or_there_as_many_as_a_messag
     async with live(tmp_path, "ann bob") as network, network.client("ann") as ann, network.client("bob") as bob:
         blocks = {block_id(data): data for data in (noise(size) for size in (1, 999, 2**20, 2**20 + 1, 2**21, 77))}
         for block, data in blocks.items():
-            await ann.link.ask(StoreBlocks(bytes(16), 0, (block,), (len(data),)), Kept, [data])
+            await ann.link.ask(StoreBlocks(bytes(16), 0, (block,), (len(data),)), [data])
         asked = [block_id(b"never stored"), *blocks]
         first = dict(list(blocks.items())[:4])
         assert await ann.link.fetch_several(asked) == first
@@ -154,7 +154,7 @@ async def test_small_blocks_come_from_others_where_the_index_cannot_be_read(tmp_
     async with live(tmp_path, "ann bob") as network, network.client("ann") as ann, network.client("bob") as bob:
         blocks = {block_id(data): data for data in (noise(size) for size in (7, 77, 777))}
         for block, data in blocks.items():
-            await ann.link.ask(StoreBlocks(bytes(16), 1, (block,), (len(data),)), Kept, [data])
+            await ann.link.ask(StoreBlocks(bytes(16), 1, (block,), (len(data),)), [data])
         disk = SystemDisk(network.home("ann").root)
         disk.database("store/index.db", durable=False).execute("ALTER TABLE blocks RENAME TO lost")
 
@@ -175,7 +175,7 @@ async def test_small_blocks_do_not_wait_for_who_cannot_be_dialled(
         await network.acquainted("ann", "bob", "cid")
         blocks = {block_id(data): data for data in (noise(100 + number) for number in range(30))}
         for block, data in blocks.items():
-            await ann.link.ask(StoreBlocks(bytes(16), 1, (block,), (len(data),)), Kept, [data])
+            await ann.link.ask(StoreBlocks(bytes(16), 1, (block,), (len(data),)), [data])
         dial = Links.session
 
         async def session(links: Links, node: NodeId) -> Session:

@@ -11,7 +11,7 @@ import pytest
 
 from capsa.client.gets import runs
 from capsa.client.link import ControlClient
-from capsa.core.control.commands import Kept, StoreBlocks
+from capsa.core.control.commands import StoreBlocks
 from capsa.core.ids import BlockId, Buffer, block_id
 from capsa.core.messages import Find, Get, GetSeveral, Got, GotSeveral, Message
 from capsa.errors import NotFoundError
@@ -48,7 +48,7 @@ both_ways = pytest.mark.parametrize("fetch", [as_run, singly])
 async def held_by_bob(tmp_path: Path) -> AsyncIterator[Network]:
     async with live(tmp_path, "ann bob", copies=0) as network:
         async with network.client("bob") as bob:
-            await bob.link.ask(StoreBlocks(bytes(16), 0, tuple(SIZES), tuple(SIZES.values())), Kept, [*BLOCKS.values()])
+            await bob.link.ask(StoreBlocks(bytes(16), 0, tuple(SIZES), tuple(SIZES.values())), [*BLOCKS.values()])
         yield network
 
 

@@ -17,7 +17,7 @@ NODE = NodeId(bytes([1]) * 32)
 
 
 async def tallies(client: Client) -> dict[NodeId, q.NodeTransfers]:
-    reply = await client.link.ask(q.Transfers(), q.TransfersReply)
+    reply = await client.link.ask(q.Transfers())
     return {NodeId(line.node): line for line in reply.nodes}
 
 
@@ -65,7 +65,7 @@ async def test_copies_that_a_node_has_already_are_promised_and_not_sent(tmp_path
 @pytest.mark.full
 async def test_what_is_unfinished_is_told_until_it_is_done(tmp_path: Path) -> None:
     async def short(client: Client) -> tuple[ShortLine, ...]:
-        return (await client.link.ask(q.Unfinished(), q.UnfinishedReply)).short
+        return (await client.link.ask(q.Unfinished())).short
 
     async def complete(network: Network, client: Client) -> None:
         await network.up("bob")

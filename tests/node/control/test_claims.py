@@ -11,14 +11,11 @@ from capsa.core.claims import ClaimItem, ClaimPart, make_part
 from capsa.core.control.claims import (
     Adopt,
     BatchClaims,
-    BlockLocations,
-    ClaimBlocks,
-    ClaimsOfBatch,
     ListClaimBlocks,
     LocateBlocks,
 )
-from capsa.core.control.commands import Committed, Copies, CopiesReply
-from capsa.core.control.status import Transfers, TransfersReply
+from capsa.core.control.commands import Copies
+from capsa.core.control.status import Transfers
 from capsa.core.ids import BlockId, ClaimId
 from tests.homes import owner_keys
 from tests.node.control.releasing import release
@@ -35,7 +32,7 @@ async def tell(client: Client, claims: Sequence[ClaimId]) -> Covered:
     found: Covered = {}
     part = first = 0
     while True:
-        reply = await client.link.ask(ListClaimBlocks(tuple(claims), part, first), ClaimBlocks)
+        reply = await client.link.ask(ListClaimBlocks(tuple(claims), part, first))
         assert len(reply.ids) <= 1024 and not reply.damaged
         blocks = iter(zip(map(BlockId, reply.ids), reply.sizes, strict=True))
         for place, count in zip(reply.claims, reply.blocks, strict=True):
@@ -70,7 +67,7 @@ async def claims_of(client: Client, *paths: str) -> list[ClaimId]:
 
 async def sent(client: Client) -> int:
     """Return how many bytes of blocks other nodes got from this home."""
-    return sum(line.copies_size for line in (await client.link.ask(Transfers(), TransfersReply)).nodes)
+    return sum(line.copies_size for line in (await client.link.ask(Transfers())).nodes)
 
 
 @pytest.mark.gate
@@ -90,19 +87,19 @@ async def test_blocks_are_claimed_again_without_their_data_and_survive_the_first
         before = await sent(ann)
         film, note = (covered[claim] for claim in claims)
         part = claim_again(network, "ann", [film, note], copies=1)
-        assert (await ann.link.ask(Adopt(part.signed), Committed)).durable == (2, 2)
+        assert (await ann.link.ask(Adopt(part.signed))).durable == (2, 2)
         assert await sent(ann) == before
 
         ids = tuple(block for block, _ in film + note)
         await release(network, ann, "ann", claims)
         assert await tell(ann, claims) == {}
-        assert not (await ann.link.ask(LocateBlocks(ids), BlockLocations)).binned
-        found = await ann.link.ask(BatchClaims(BATCH), ClaimsOfBatch)
+        assert not (await ann.link.ask(LocateBlocks(ids))).binned
+        found = await ann.link.ask(BatchClaims(BATCH))
         assert found.claims == tuple(item.claim for item in part.items)
-        assert (await ann.link.ask(BatchClaims(BATCH, found.claims[0]), ClaimsOfBatch)).claims == found.claims[1:]
-        assert (await ann.link.ask(BatchClaims(b"snapshos"), ClaimsOfBatch)).claims == ()
+        assert (await ann.link.ask(BatchClaims(BATCH, found.claims[0]))).claims == found.claims[1:]
+        assert (await ann.link.ask(BatchClaims(b"snapshos"))).claims == ()
         await release(network, ann, "ann", [item.claim for item in part.items])
-        assert (await ann.link.ask(BatchClaims(BATCH), ClaimsOfBatch)).claims == ()
+        assert (await ann.link.ask(BatchClaims(BATCH))).claims == ()
 
 
 @pytest.mark.full
@@ -130,7 +127,7 @@ async def test_a_new_claim_takes_blocks_out_of_the_bin_here_and_elsewhere(tmp_pa
             await release(network, ann, "ann", claims)
 
             async def binned(client: Client) -> int:
-                return len((await client.link.ask(LocateBlocks(ids), BlockLocations)).binned)
+                return len((await client.link.ask(LocateBlocks(ids))).binned)
 
             for client in (ann, bob):
 
@@ -140,7 +137,7 @@ async def test_a_new_claim_takes_blocks_out_of_the_bin_here_and_elsewhere(tmp_pa
                 await until(is_binned)
             before = await sent(ann)
             part = claim_again(network, "ann", [film], copies=1)
-            assert (await ann.link.ask(Adopt(part.signed), Committed)).durable == (2,)
+            assert (await ann.link.ask(Adopt(part.signed))).durable == (2,)
             assert [await binned(client) for client in (ann, bob)] == [0, 0]
             assert await sent(ann) == before
             assert await ann.get(stored, tmp_path / "back") == noise(60_000)
@@ -161,7 +158,7 @@ async def test_what_another_device_stored_is_kept_elsewhere_and_never_comes_home
             lost = [(BlockId(noise(32, "lost")), 4096)]
             part = claim_again(network, "ann", [film, film + lost], copies=1)
             before = await sent(ann)
-            assert (await ann.link.ask(Adopt(part.signed, (0, 1)), Committed)).durable == (2, 0)
+            assert (await ann.link.ask(Adopt(part.signed, (0, 1)))).durable == (2, 0)
             assert await sent(ann) == before and not await eye.held("ann", ids)
 
             await network.up("dan", timing=timing)
@@ -175,7 +172,7 @@ async def test_what_another_device_stored_is_kept_elsewhere_and_never_comes_home
 
             async def is_counted() -> bool:
                 claims = (part.items[0].claim, part.items[1].claim)
-                reply = await ann.link.ask(Copies(claims), CopiesReply)
+                reply = await ann.link.ask(Copies(claims))
                 return reply.durable == (2, 0) and reply.offloaded == (0, 1)
 
             await until(is_counted)
@@ -191,15 +188,15 @@ async def test_offloading_frees_what_a_snapshot_shows_too(tmp_path: Path) -> Non
             await ann.put(write(tmp_path / "twin", noise(60_000)), "twin")
             [film, twin] = (await tell(ann, await claims_of(ann, "film", "twin"))).values()
             part = claim_again(network, "ann", [film, twin], copies=1)
-            assert (await ann.link.ask(Adopt(part.signed), Committed)).durable == (2, 2)
+            assert (await ann.link.ask(Adopt(part.signed))).durable == (2, 2)
             before = (await ann.status()).size_bytes
             [done] = await offload(ann, network.node("ann"), "film")
             assert done.error is None and (await ann.status()).size_bytes == before
             [done] = await offload(ann, network.node("ann"), "twin")
             assert done.error is None and (await ann.status()).size_bytes < before - 50_000
-            copies = await ann.link.ask(Copies(tuple(item.claim for item in part.items)), CopiesReply)
+            copies = await ann.link.ask(Copies(tuple(item.claim for item in part.items)))
             assert (copies.durable, copies.offloaded) == ((2, 2), (0, 1))
             [done] = await offload(ann, network.node("ann"), "film", undo=True)
-            copies = await ann.link.ask(Copies(tuple(item.claim for item in part.items)), CopiesReply)
+            copies = await ann.link.ask(Copies(tuple(item.claim for item in part.items)))
             assert (copies.durable, copies.offloaded) == ((2, 2), (1,))
             assert await ann.get(stored, tmp_path / "back") == noise(60_000)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from capsa.core.claims import ClaimPart
-from capsa.core.messages import Claim, GivenUp, Message, Pong
+from capsa.core.messages import Claim, GivenUp, Message
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from tests.client.encode.counting import Counting
@@ -34,7 +34,7 @@ class Fickle(Liar):
         return answer
 
     async def _give_up(self, part: ClaimPart, indexes: tuple[int, ...]) -> None:
-        await self.ask("ann", GivenUp(part.digest, indexes), Pong)
+        await self.ask("ann", GivenUp(part.digest, indexes))
         self.gave_up[part.digest].set()
 
 

@@ -36,7 +36,7 @@ async def test_a_head_whose_lock_has_passed_on_is_made_anew(tmp_path: Path, monk
                 session.abort()
                 await session.wait_closed()
                 await second.put(other, "other")
-            return await ask_on(session, message, answer)
+            return await ask_on(session, message)
 
         monkeypatch.setattr(first.link, "ask_on", ask_on_a_line_that_breaks)
         await first.put(one, "one")
@@ -48,9 +48,9 @@ async def test_a_head_is_refused_from_whoever_does_not_hold_the_lock(tmp_path: P
     source = write(tmp_path / "note", noise(10))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await ann.put(source, "note")
-        [head] = (await ann.link.ask(c.Heads(), c.HeadsReply)).heads
+        [head] = (await ann.link.ask(c.Heads())).heads
         with pytest.raises(RefusedError, match="head lock"):
-            await ann.link.ask(c.PublishHead(head, (), True), c.HeadPublished)
+            await ann.link.ask(c.PublishHead(head, (), True))
 
 
 @pytest.mark.gate

@@ -99,8 +99,8 @@ async def test_a_wall_clock_that_is_set_back_prolongs_nothing() -> None:
 async def test_a_node_keeps_keys_for_its_own_owner_only(tmp_path: Path) -> None:
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         with pytest.raises(HomeError, match="another owner"):
-            await ann.link.ask(keys.KeepKeys(bytes(32), 60), keys.KeysKept)
-        assert (await ann.link.ask(keys.TakeKeys(), keys.KeysTaken)).entropy == b""
+            await ann.link.ask(keys.KeepKeys(bytes(32), 60))
+        assert (await ann.link.ask(keys.TakeKeys())).entropy == b""
 
 
 @pytest.mark.parametrize("seconds", [0, -1, keys.KEYS_SECONDS_MAX + 1])
@@ -114,7 +114,7 @@ async def test_a_command_that_is_a_node_for_a_moment_keeps_no_keys(tmp_path: Pat
         await network.up("ann", serving=False)
         async with network.client("ann") as ann:
             with pytest.raises(RefusedError, match="node is not running"):
-                await ann.link.ask(keys.KeepKeys(bytes(32), 60), keys.KeysKept)
+                await ann.link.ask(keys.KeepKeys(bytes(32), 60))
 
 
 def test_no_representation_shows_what_is_kept() -> None:

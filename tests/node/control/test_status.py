@@ -17,7 +17,7 @@ from tests.node.network import Network, live
 
 async def probe(network: Network, address: str, whose: str) -> str:
     async with network.client("ann") as client:
-        return (await client.link.ask(q.Probe(address, network.node(whose)), q.Probed)).outcome
+        return (await client.link.ask(q.Probe(address, network.node(whose)))).outcome
 
 
 @pytest.mark.gate
@@ -53,7 +53,7 @@ async def test_where_a_node_is_found_and_what_it_keeps(tmp_path: Path) -> None:
         await network.up("cat", listen=("tcp://127.0.0.1:0",), advertise=("tcp://127.0.0.1:1",), capacity=1000)
         await network.acquainted("ann", "ben", "cat")
         async with network.client("cat") as client:
-            reply = await client.link.ask(q.Examine(), q.Examined)
+            reply = await client.link.ask(q.Examine())
         assert reply.listening == (network.address("cat"),)
         assert reply.advertised == ("tcp://127.0.0.1:1",)
         assert (reply.capacity, reply.used, reply.copies, reply.owners, reply.duplicate) == (1000, 0, 1, 3, False)
@@ -69,7 +69,7 @@ def test_how_far_clocks_of_members_are_ahead() -> None:
         await grid.gather()
 
         async def ask(client: SimulatedClient) -> tuple[float, ...]:
-            return (await client.link.ask(q.Examine(), q.Examined)).clocks_ahead
+            return (await client.link.ask(q.Examine())).clocks_ahead
 
         assert sorted(round(ahead, -1) for ahead in await grid.run("ann", ask)) == [0.0, 7200.0]
         assert sorted(round(ahead, -1) for ahead in await grid.run("ben", ask)) == [-7200.0, -7200.0]

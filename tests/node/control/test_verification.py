@@ -14,10 +14,10 @@ from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
 from capsa.client.files.blocks import block_ids
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimPart
-from capsa.core.control.copies import Repairs, RepairsReply
+from capsa.core.control.copies import Repairs
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import ClaimId
-from capsa.core.messages import HaveWhole, HeldWhole
+from capsa.core.messages import HaveWhole
 from capsa.errors import BusyError
 from capsa.node.copies.replicator import Replicator
 from capsa.node.peer_handlers import PeerHandlers
@@ -53,7 +53,7 @@ async def repaired(client: Client) -> None:
     """Wait until the node has made what copies it can."""
 
     async def ended() -> bool:
-        return not (await client.link.ask(Repairs(), RepairsReply)).under_way
+        return not (await client.link.ask(Repairs())).under_way
 
     await until(ended)
 
@@ -196,7 +196,7 @@ async def test_what_is_found_lost_while_a_repair_begins_is_made_again(
 async def test_strangers_blocks_are_not_read(tmp_path: Path) -> None:
     """Only blocks that a claim keeps are, and few at a time."""
     async with live(tmp_path, "ann", copies=0) as network, lying(network, "eye", capacity=0) as eye:
-        assert (await eye.ask("ann", HaveWhole((bytes(32),), bytes(16)), HeldWhole)).proofs == (b"",)
+        assert (await eye.ask("ann", HaveWhole((bytes(32),), bytes(16)))).proofs == (b"",)
 
 
 @pytest.mark.gate

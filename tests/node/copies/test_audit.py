@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsa.core.control import status as q
-from capsa.core.messages import LIST_MAX, Claim, Claimed, GetPart, Have, Held, Inventory, Message, Parts
+from capsa.core.messages import LIST_MAX, Claim, GetPart, Have, Held, Inventory, Message, Parts
 from capsa.errors import NotFoundError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
@@ -39,7 +39,7 @@ async def test_a_node_without_room_for_others_keeps_no_claims_of_theirs(tmp_path
         await network.up("cid", capacity=0)
         for part in await eye.parts("bob"):
             with pytest.raises(RefusedError):
-                await eye.ask("cid", Claim(part.signed, (), bytes(16)), Claimed)
+                await eye.ask("cid", Claim(part.signed, (), bytes(16)))
         assert await eye.parts("cid") == []
 
 
@@ -93,5 +93,5 @@ async def test_holders_are_asked_at_once(tmp_path: Path) -> None:
     ):
         await network.acquainted("ann", "bob", "cid")
         async with network.client("ann") as ann:
-            reply = await ann.link.ask(q.Holders((bytes(32),)), q.HoldersReply)
+            reply = await ann.link.ask(q.Holders((bytes(32),)))
         assert {line.node for line in reply.nodes} == {bob.node, cid.node}

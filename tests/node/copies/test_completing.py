@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from capsa.client.encode.upload import BUFFERS
 from capsa.core.claims import make_release
-from capsa.core.control.commands import Done, EndClaims
+from capsa.core.control.commands import EndClaims
 from capsa.core.messages import Claim, Message, Put
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
@@ -38,7 +38,7 @@ async def test_a_released_claim_in_a_short_part_is_not_short_for_ever(tmp_path: 
         assert ended is not None
         home = network.home("ann")
         note = make_release(owner_keys(home).signing, home.network, [ended.claim])
-        await ann.link.ask(EndClaims(note.signed), Done)
+        await ann.link.ask(EndClaims(note.signed))
         assert (await ann.status()).underreplicated
         await network.up("cid")
         await complete(ann)

@@ -196,7 +196,7 @@ async def test_a_copy_on_a_node_that_is_full_by_now_still_counts(tmp_path: Path)
             disks[0].used_percent = 97
 
             async def told_that_it_is_full() -> bool:
-                reply = await ann.link.ask(q.Peers(), q.PeersReply)
+                reply = await ann.link.ask(q.Peers())
                 return any(line.name == "bob" and 20 * line.free < line.capacity for line in reply.nodes)
 
             await until(told_that_it_is_full)
@@ -239,7 +239,7 @@ async def knows_it_is_full(client: Client) -> None:
         data = b"probe %d" % next(probes)
         keep = c.StoreBlocks(ClaimId(bytes(16)), 0, (block_id(data),), (len(data),))
         try:
-            await client.link.ask(keep, c.Kept, [data])
+            await client.link.ask(keep, [data])
         except NoSpaceError:
             return True
         return False

@@ -11,7 +11,7 @@ import pytest
 
 from capsa.core.copies.inventories import BlockPrefixes
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.messages import GetPartSums, GetSums, Message, PartSums, Pong, Sums
+from capsa.core.messages import GetPartSums, GetSums, Message, PartSums, Sums
 from capsa.errors import ProtocolError
 from capsa.node.copies.inventories import ExpectedBlocks, InventoryComparer, InventorySums
 from capsa.node.settings import Timing
@@ -155,8 +155,8 @@ async def test_blocks_of_released_claims_are_not_missed() -> None:
 
 @pytest.mark.parametrize(
     "answer",
-    [Pong(), Sums(b"r" * 16), Sums(b"r" * 16, bytes(2040)), PartSums(b""), PartSums(bytes(8 * 5))],
-    ids=["another message", "no sums", "too few sums", "no part sums", "too many part sums"],
+    [Sums(b"r" * 16), Sums(b"r" * 16, bytes(2040)), PartSums(b""), PartSums(bytes(8 * 5))],
+    ids=["no sums", "too few sums", "no part sums", "too many part sums"],
 )
 async def test_malformed_answers_are_errors(answer: Message) -> None:
     store = await filled()

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.control.commands import Kept, StoreBlocks
+from capsa.core.control.commands import StoreBlocks
 from capsa.core.ids import BlockId, block_id
 from capsa.core.messages import (
     LIST_MAX,
@@ -83,7 +83,7 @@ async def test_of_small_blocks_those_that_a_liar_should_have_come_one_by_one(
             await network.acquainted("ann", "bob", "cid", "eve")
             async with network.client("ann") as ann:
                 for block, data in blocks.items():
-                    await ann.link.ask(StoreBlocks(bytes(16), 2, (block,), (len(data),)), Kept, [data])
+                    await ann.link.ask(StoreBlocks(bytes(16), 2, (block,), (len(data),)), [data])
             await network.down("ann")
             async with network.client("cid") as cid:
                 found = await cid.link.fetch_several(list(blocks))
@@ -175,7 +175,7 @@ async def test_a_holder_that_does_all_but_answer_holds_up_small_blocks_for_the_t
             await network.acquainted("ann", "bob", "cid", "eve")
             async with network.client("ann") as ann:
                 for block, data in blocks.items():
-                    await ann.link.ask(StoreBlocks(bytes(16), 2, (block,), (len(data),)), Kept, [data])
+                    await ann.link.ask(StoreBlocks(bytes(16), 2, (block,), (len(data),)), [data])
             async with network.client("cid") as cid, asyncio.timeout(PATIENCE_SECONDS):
                 found = await cid.link.fetch_several(list(blocks))
                 assert 0 < len(found) < len(blocks)

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client.copies.counts import VersionCopies, ask_copies
-from capsa.core.control.status import Balance, BalanceReply
+from capsa.core.control.status import Balance
 from capsa.node.settings import Timing
 from tests.node.network import FAST, PATIENCE_SECONDS, Client, Network, live, noise, until, write
 
@@ -64,7 +64,7 @@ async def test_what_a_holder_keeps_away_for_too_long_is_sent_to_others(tmp_path:
             await until(short)
             lost = await copies_of(ann, network, "film.bin")
             assert (lost.durable, lost.wanted, lost.offline) == (2, 3, 0)
-            balance = (await ann.link.ask(Balance(), BalanceReply)).owners
+            balance = (await ann.link.ask(Balance())).owners
             assert [line.name for line in balance if line.kept_by] == ["cid"]
         await network.down("ann")
         await network.up("ann", timing=timing(1.0))

@@ -9,7 +9,7 @@ import pytest
 
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.verification import find_holdings
-from capsa.core.messages import GivenUp, Pong
+from capsa.core.messages import GivenUp
 from capsa.errors import RefusedError, UnreachableError
 from capsa.node.copies.survey import Survey
 from tests.node.copies.offloading import PAGE_SIZE, offload, restart, timed
@@ -51,12 +51,12 @@ async def test_a_holder_may_not_delete_what_is_needed_of_an_offloaded_file(tmp_p
         async with network.client("ann") as ann:
             await ann.put(film, "film")
             [part] = [part for part in await eye.parts("ann") if len(part.blocks) > 10]
-            await eye.ask("ann", GivenUp(part.digest, (0,)), Pong)
+            await eye.ask("ann", GivenUp(part.digest, (0,)))
             [done] = await offload(ann, network.node("ann"), "film")
             assert done.error is None
             await network.down("cid")
             with pytest.raises(RefusedError):
-                await eye.ask("ann", GivenUp(part.digest, (0,)), Pong)
+                await eye.ask("ann", GivenUp(part.digest, (0,)))
 
 
 @pytest.mark.gate
@@ -72,7 +72,7 @@ async def test_a_home_that_lost_its_store_lets_no_holder_delete_a_copy(tmp_path:
         # It refills until somebody has given it their claims, and the eye does not.
         await network.up("ann", timing=timed(dial_retry=PATIENCE_SECONDS, dial_retry_max=PATIENCE_SECONDS))
         with pytest.raises(RefusedError):
-            await eye.ask("ann", GivenUp(part.digest, (0,)), Pong)
+            await eye.ask("ann", GivenUp(part.digest, (0,)))
 
 
 @pytest.mark.full

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from capsa.core.claims import ClaimPart, make_receipt, make_release
 from capsa.core.ids import BlockId
-from capsa.core.messages import Claim, Claimed, Have, Held, Message, Pong, Put, PutDone, Release, Released
+from capsa.core.messages import Claim, Claimed, Have, Held, Message, Pong, Put, PutDone, Release
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.settings import Timing
@@ -78,7 +78,7 @@ async def test_what_was_removed_is_not_copied_again(tmp_path: Path) -> None:
             claims = sorted({item.claim for part in parts for item in part.items})
             release = make_release(network.owner("ann").signing, network.home("ann").network, claims)
             for name in ("bob", "cid"):
-                await eye.ask(name, Release(release.signed), Released)
+                await eye.ask(name, Release(release.signed))
             await network.up("dan", timing=QUICK)
 
             async def ended() -> bool:

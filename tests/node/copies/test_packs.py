@@ -9,15 +9,14 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from capsa.core.control.claims import Adopt, BlocksRestored, RestoreBlocks
-from capsa.core.control.commands import Committed, Copies, CopiesReply
-from capsa.core.control.copies import Verified, Verify
-from capsa.core.control.status import Transfers, TransfersReply
-from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep
+from capsa.core.control.claims import Adopt, RestoreBlocks
+from capsa.core.control.commands import Copies
+from capsa.core.control.copies import Verify
+from capsa.core.control.status import Transfers
+from capsa.core.copies.offload import Offload, OffloadStep
 from capsa.core.ids import block_id
 from capsa.core.messages import (
     Claim,
-    Claimed,
     Have,
     HaveWhole,
     Held,
@@ -76,15 +75,15 @@ async def test_a_pack_travels_once_and_is_promised_once(tmp_path):
             await commit(ann, first, PACK, wait=False)
 
             async def copied() -> bool:
-                return set((await ann.link.ask(Copies(claims_of(first)), CopiesReply)).durable) == {3}
+                return set((await ann.link.ask(Copies(claims_of(first)))).durable) == {3}
 
             async def is_idle() -> bool:
-                return not any(one.under_way for one in (await ann.link.ask(Transfers(), TransfersReply)).nodes)
+                return not any(one.under_way for one in (await ann.link.ask(Transfers())).nodes)
 
             await until(copied)
             assert await commit(ann, second) == {3}
             await until(is_idle)  # a receipt can arrive before the reply to the upload, which is counted only then
-            lines = (await ann.link.ask(Transfers(), TransfersReply)).nodes
+            lines = (await ann.link.ask(Transfers())).nodes
         others = [(one.copies_size, one.promised_size) for one in lines if one.node != network.node("ann")]
         assert others == [(len(PACK), len(PACK))] * 2
 
@@ -100,7 +99,7 @@ async def test_all_claims_of_a_pack_are_verified_by_one_proof(tmp_path, calls, d
             part = part_on(network, "ann", [PACK], range(1024))
             await commit(ann, part, PACK)
             calls.clear()
-            reply = await ann.link.ask(Verify(claims_of(part), deep), Verified)
+            reply = await ann.link.ask(Verify(claims_of(part), deep))
         assert (len(reply.findings), reply.part, reply.size) == (1024, 0, len(PACK))
         assert {one.durable for one in reply.findings} == {2}
         assert +calls == expected
@@ -115,7 +114,7 @@ async def test_a_lost_pack_is_looked_for_once(tmp_path, calls):
                 with segment.open("r+b") as file:
                     file.seek(at)
                     file.write(bytes([data[at] ^ 1]))
-        reply = await ann.link.ask(Verify(claims_of(part), deep=True), Verified)
+        reply = await ann.link.ask(Verify(claims_of(part), deep=True))
         assert [one.lost for one in reply.findings] == [1] * 100
         assert calls["fetch"] < 5
 
@@ -136,9 +135,7 @@ async def test_a_pack_is_taken_back_once_for_the_requests_of_a_moment(tmp_path, 
     async with live(tmp_path, "ann") as network, network.client("ann") as ann:
         await commit(ann, part_on(network, "ann", [PACK], [0], 0), PACK)
         calls.clear()
-        replies = await asyncio.gather(
-            *(ann.link.ask(RestoreBlocks(claim_of(n), (ID, ID)), BlocksRestored) for n in range(1, 9))
-        )
+        replies = await asyncio.gather(*(ann.link.ask(RestoreBlocks(claim_of(n), (ID, ID))) for n in range(1, 9)))
         assert {reply.sizes for reply in replies} == {(len(PACK), len(PACK))}
         assert +calls == {"get": 1}
 
@@ -151,7 +148,7 @@ async def test_a_pack_leaves_its_home_with_the_last_claim_that_is_offloaded(tmp_
         await release(network, ann, "ann", [removed])
         for claims, freed in (most, 0), ([last], len(PACK)):
             for step in OffloadStep.SPREAD, OffloadStep.FREE:
-                reply = await ann.link.ask(Offload(tuple(claims), step), OffloadReply)
+                reply = await ann.link.ask(Offload(tuple(claims), step))
             assert (reply.freed, reply.short) == (freed, ())
 
 
@@ -162,7 +159,7 @@ async def test_a_node_with_room_for_a_pack_takes_it_for_many_claims(tmp_path):
         async with lying(network, "eye", capacity=0) as eye:
             part = part_on(network, "ann", [PACK[:100_000], PACK[:90_000]], range(100))
             indexes = tuple(range(0, 100, 2))
-            assert (await eye.ask("bob", Claim(part.signed, indexes, NONCE), Claimed)).missing == indexes
+            assert (await eye.ask("bob", Claim(part.signed, indexes, NONCE))).missing == indexes
 
 
 async def test_holders_that_repair_a_pack_hand_on_all_its_parts(tmp_path):
@@ -198,7 +195,7 @@ async def test_a_holder_that_has_a_pack_under_one_part_gets_the_others(tmp_path)
             for name, some in ("cid", parts[:1]), ("bob", parts):
                 await (await eye.session(name)).call(Put(claim_of(0), (ID,), (len(PACK),)), (PACK,), timeout=10)
                 for part in some:
-                    await eye.ask(name, Claim(part.signed, (0,), NONCE), Claimed)
+                    await eye.ask(name, Claim(part.signed, (0,), NONCE))
             await network.down("bob")
             await network.up("bob", timing=timed(repair_after=0.2, confirm=0.2))
 
@@ -226,7 +223,7 @@ async def test_a_holder_that_loses_a_pack_misses_one_block_and_is_asked_for_all_
             if at_home:
                 await commit(ann, part, PACK)
             else:
-                await ann.link.ask(Adopt(part.signed, tuple(range(100))), Committed)
+                await ann.link.ask(Adopt(part.signed, tuple(range(100))))
 
             def asked(kind):
                 return [message for message in eve.asked if isinstance(message, kind)]

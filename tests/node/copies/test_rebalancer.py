@@ -11,10 +11,10 @@ import pytest
 
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.core.claims import ClaimItem, make_part
-from capsa.core.control.copies import Evict, Evicted
+from capsa.core.control.copies import Evict
 from capsa.core.ids import BlockId, ClaimId, NodeId, block_id
 from capsa.core.members.features import ABILITIES
-from capsa.core.messages import Claim, Claimed, Hello, Message, Put
+from capsa.core.messages import Claim, Hello, Message, Put
 from capsa.errors import RefusedError
 from capsa.net.base import Transport
 from capsa.net.pool import VERSION, Pool
@@ -49,13 +49,13 @@ async def claim(
     key, at = network.owner(name).signing, home or network.node(name)
     parts = (make_part(key, eye.config.network, at, number, [item]) for number in count())
     part = next(part for part in parts if (part.digest[0] < 128) is (home is not None))
-    await eye.ask("ann", Claim(part.signed, (0,), NONCE), Claimed)
+    await eye.ask("ann", Claim(part.signed, (0,), NONCE))
 
 
 async def evict(eye: Liar, network: Network, name: str, awaited: BlockId) -> None:
     """Evict a member from ann's node, and wait until a block is gone from there."""
     async with network.client("ann") as ann:
-        await ann.link.ask(Evict((network.owner(name).owner,)), Evicted)
+        await ann.link.ask(Evict((network.owner(name).owner,)))
 
     async def gone() -> bool:
         return not await eye.held("ann", [awaited])

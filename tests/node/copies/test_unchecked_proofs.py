@@ -8,8 +8,8 @@ from unittest import mock
 import pytest
 
 from capsa.client.needs.offload import FileOffloader
-from capsa.core.control.copies import Evict, Evicted
-from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep
+from capsa.core.control.copies import Evict
+from capsa.core.copies.departure import Leave, LeaveStep
 from capsa.errors import IntegrityError, OverstrainedError
 from capsa.node.copies.survey import Survey
 from capsa.testing.world.world import simulate
@@ -87,9 +87,9 @@ def test_an_unreadable_local_copy_does_not_keep_a_node_from_leaving_if_the_other
         await asyncio.sleep(60)
         fail_local_reads(monkeypatch, "sample", NO_PERMISSION)
         fail_local_reads(monkeypatch, "get", NO_PERMISSION)
-        await ann.at("ben", lambda home: home.link.ask(Leave(LeaveStep.BEGIN), LeaveReply))
+        await ann.at("ben", lambda home: home.link.ask(Leave(LeaveStep.BEGIN)))
         await asyncio.sleep(120)
-        reply = await ann.at("ben", lambda home: home.link.ask(Leave(), LeaveReply))
+        reply = await ann.at("ben", lambda home: home.link.ask(Leave()))
         assert (reply.moving, reply.stuck) == (0, 0)
 
     simulate(main, 0)
@@ -103,7 +103,7 @@ def test_a_holder_keeps_evicted_blocks_while_the_proofs_of_other_copies_cannot_b
         fail_local_reads(monkeypatch, "sample")
         await ann.invite("cid")
         owner = await ann.at("ann", find_owner)
-        await ann.at("ben", lambda home: home.link.ask(Evict((owner,)), Evicted))
+        await ann.at("ben", lambda home: home.link.ask(Evict((owner,))))
         await asyncio.sleep(120)
         assert (await ann.status("ben")).size_bytes > LARGE
 
@@ -122,9 +122,9 @@ def test_a_node_is_not_ready_to_leave_while_the_proofs_of_other_copies_cannot_be
         await ann.invite("dan")
         await asyncio.sleep(60)
         fail_local_reads(monkeypatch, "sample")
-        await ann.at("ben", lambda home: home.link.ask(Leave(LeaveStep.BEGIN), LeaveReply))
+        await ann.at("ben", lambda home: home.link.ask(Leave(LeaveStep.BEGIN)))
         await asyncio.sleep(120)
-        reply = await ann.at("ben", lambda home: home.link.ask(Leave(), LeaveReply))
+        reply = await ann.at("ben", lambda home: home.link.ask(Leave()))
         assert reply.stuck > 0
 
     simulate(main, 0)

@@ -26,7 +26,7 @@ async def change(network: Network, name: str, secret: str, *, number: int = 0) -
         statements = {st.digest(one): one for one in await read_statements(client.link)}
         roster = Roster.evaluate(home.network, statements.values())
         newest = order_secrets(statements.values(), roster, statements.__contains__).newest
-        before = (await client.link.ask(ChangeSecret(), SecretChanged)).secret
+        before = (await client.link.ask(ChangeSecret())).secret
         after = tuple(name for name, one in statements.items() if one.kind == st.KIND_REVOCATION)
         said = SecretChange(
             number or newest[0] + 1,
@@ -36,11 +36,11 @@ async def change(network: Network, name: str, secret: str, *, number: int = 0) -
             after,
         )
         signed = change_secret(network.owner(name).signing, home.network, said)
-        return await client.link.ask(ChangeSecret(encode_signed(signed), secret_of(secret)), SecretChanged)
+        return await client.link.ask(ChangeSecret(encode_signed(signed), secret_of(secret)))
 
 
 async def newest(client: Client) -> bytes:
-    return (await client.link.ask(ChangeSecret(), SecretChanged)).secret
+    return (await client.link.ask(ChangeSecret())).secret
 
 
 async def all_have(network: Network, secret: str, *names: str) -> None:

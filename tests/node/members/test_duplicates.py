@@ -8,7 +8,7 @@ import pytest
 
 from capsa.core.keys import DeviceKey
 from capsa.core.members.duplicates import prove_presence, verify_presence
-from capsa.core.messages import Duplicate, Present
+from capsa.core.messages import Duplicate
 from capsa.errors import ProtocolError, RefusedError
 from capsa.node.members.duplicates import Duplicates
 from tests.node.liar import lying
@@ -23,7 +23,7 @@ async def test_a_liar_cannot_turn_an_honest_node_read_only(tmp_path: Path) -> No
         session = await eve.session("ann")
         assert session.hello is not None
         boot, home = session.hello.boot, eve.config.network
-        own = await eve.ask("ann", Duplicate(OTHER), Present)
+        own = await eve.ask("ann", Duplicate(OTHER))
         lies = [
             Duplicate(boot),
             Duplicate(boot, own.proof),
@@ -34,7 +34,7 @@ async def test_a_liar_cannot_turn_an_honest_node_read_only(tmp_path: Path) -> No
         ]
         for lie in lies:
             with pytest.raises(ProtocolError):
-                await eve.ask("ann", lie, Present)
+                await eve.ask("ann", lie)
         async with network.client("ann") as client:
             assert not (await client.status()).duplicate
             stored = await client.put(write(tmp_path / "file", noise(5_000)), "key", copies=1)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from capsa.core.control import commands as c
-from capsa.core.messages import Get, Inventory, Ping, Pong
+from capsa.core.messages import Get, Inventory, Ping
 from capsa.errors import CapsaError, NotMemberError
 from capsa.net import pool
 from tests.node.liar import lying
@@ -21,10 +21,10 @@ async def refusal_of(network: Network, name: str) -> str:
     async with network.client(name) as client:
 
         async def refused() -> bool:
-            return bool((await client.link.ask(c.Greet(), c.Greeted)).refusal)
+            return bool((await client.link.ask(c.Greet())).refusal)
 
         await until(refused)
-        reply = await client.link.ask(c.Greet(), c.Greeted)
+        reply = await client.link.ask(c.Greet())
         assert not reply.admitted
         return reply.refusal
 
@@ -33,7 +33,7 @@ async def become_member(network: Network, name: str) -> None:
     async with network.client(name) as client:
 
         async def admitted() -> bool:
-            return (await client.link.ask(c.Greet(), c.Greeted)).admitted
+            return (await client.link.ask(c.Greet())).admitted
 
         await until(admitted)
 
@@ -67,7 +67,7 @@ async def test_a_newcomer_with_nobody_online_comes_in_once_somebody_is(tmp_path:
         network.newcomer("cid")
         await network.up("cid", bootstrap=(address,))
         async with network.client("cid") as cid:
-            assert not (await cid.link.ask(c.Greet(), c.Greeted)).admitted
+            assert not (await cid.link.ask(c.Greet())).admitted
         await network.up("ann", listen=(address,))
         await become_member(network, "cid")
 
@@ -110,7 +110,7 @@ async def test_another_program_that_hangs_up_refuses_no_invite(
 
         await until(told)
         async with network.client("cid") as cid:
-            assert not (await cid.link.ask(c.Greet(), c.Greeted)).refusal
+            assert not (await cid.link.ask(c.Greet())).refusal
 
 
 async def hang_up(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -146,7 +146,7 @@ async def test_the_secret_alone_gets_no_session(tmp_path: Path) -> None:
         network.newcomer("stranger", invited=False)
         async with lying(network, "stranger", announced=False) as stranger:
             with pytest.raises(CapsaError):
-                await stranger.ask("ann", Ping(), Pong)
+                await stranger.ask("ann", Ping())
             assert not stranger.pool.sessions
         async with network.client("ann") as ann:
             assert await ann.alive() == ["ann"]

@@ -54,9 +54,9 @@ async def test_a_machine_that_recovers_each_night_for_years_does_not_end_signing
         home = network.home("ann")
         certificates, heads = crowd(network.owner("ann"), home.network)
         for start in range(0, MANY, 400):
-            await eye.ask("ann", Sync(statements=tuple(certificates[start : start + 400])), Sync)
+            await eye.ask("ann", Sync(statements=tuple(certificates[start : start + 400])))
         for batch in (heads[:LONG], heads[LONG : MANY // 2], heads[MANY // 2 :]):
-            await eye.ask("ann", Sync(heads=tuple(batch)), Sync)
+            await eye.ask("ann", Sync(heads=tuple(batch)))
         async with network.client("ann") as ann:
             assert len(await ask_heads(ann.link)) == MANY
             owner = Owner(network.owner("ann"), home.network, home.node, 0)

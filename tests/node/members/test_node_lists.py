@@ -26,7 +26,7 @@ class Node:
         self.gone = gone
         self.asked = 0
 
-    async def ask(self, message: Peers, reply: type[Any]) -> Any:
+    async def ask(self, message: Peers) -> Any:
         self.asked += 1
         body = msgspec.msgpack.encode(page_of(self.lines, message.after))
         assert len(body) <= BODY_SIZE_MAX

@@ -18,7 +18,6 @@ from capsa.core.members.secrets import (
     GetSecrets,
     SecretChange,
     SecretChanged,
-    Secrets,
     change_secret,
     commit,
 )
@@ -40,11 +39,11 @@ async def finish(network: Network, name: str) -> SecretChanged:
     """End the time of older secrets, as `capsa rotate --finish` does."""
     home = network.home(name)
     async with network.client(name) as client:
-        reply = await client.link.ask(ChangeSecret(), SecretChanged)
+        reply = await client.link.ask(ChangeSecret())
         commitment = commit(home.network, reply.secret)
         said = SecretChange(reply.number, commitment, commitment, int(time.time()), final=True)
         signed = change_secret(network.owner(name).signing, home.network, said)
-        return await client.link.ask(ChangeSecret(encode_signed(signed)), SecretChanged)
+        return await client.link.ask(ChangeSecret(encode_signed(signed)))
 
 
 @pytest.mark.gate
@@ -143,7 +142,7 @@ async def test_a_node_of_an_older_version_takes_part_until_that_is_finished(tmp_
         await until(alone)
         for name in ("ann", "ben"):
             with pytest.raises(CapsaError):
-                await eve.ask(name, Ping(), Pong)
+                await eve.ask(name, Ping())
 
 
 @pytest.mark.gate
@@ -151,7 +150,7 @@ async def test_a_revoked_device_gets_no_session_and_no_secret_with_all_that_it_k
     async with live(tmp_path, "ann ben") as network:
         home = network.home("eve")
         async with lying(network, "eve") as eve:
-            assert await eve.ask("ben", Ping(), Pong) == Pong()
+            assert await eve.ask("ben", Ping()) == Pong()
             out = st.revoke(network.owner("ann").signing, home.network, subject=home.owner, created=int(time.time()))
             async with network.client("ann") as client:
                 assert await publish(client.link, [out]) >= 1
@@ -182,10 +181,10 @@ async def test_a_node_that_does_not_know_of_a_revocation_takes_no_later_secret(t
         said = SecretChange(1, commit(home.network, secret_of("second")), commit(home.network, FIRST), 1, (unknown,))
         signed = encode_signed(change_secret(network.owner("ann").signing, home.network, said))
         async with network.client("ann") as client:
-            told = await client.link.ask(ChangeSecret(signed, secret_of("second")), SecretChanged)
+            told = await client.link.ask(ChangeSecret(signed, secret_of("second")))
             assert (told.secret, told.number) == (FIRST, 0)
         async with lying(network, "eve") as eve:
-            reply = await eve.ask("ben", GetSecrets((said.commitment,)), Secrets)
+            reply = await eve.ask("ben", GetSecrets((said.commitment,)))
             assert reply.secrets == ()
 
 

@@ -25,7 +25,7 @@ async def test_others_dial_what_a_node_advertises(tmp_path: Path) -> None:
         await network.up("cat", listen=(), bootstrap=(network.address("ben"),))
         await network.acquainted("ann", "ben", "cat")
         async with network.client("cat") as client:
-            lines = {line.name: line for line in (await client.link.ask(q.Peers(), q.PeersReply)).nodes}
+            lines = {line.name: line for line in (await client.link.ask(q.Peers())).nodes}
             assert lines["ann"].addresses == (told,)
 
 
@@ -37,7 +37,7 @@ async def test_who_advertises_nothing_keeps_its_sessions_itself(tmp_path: Path) 
         async with network.client("ben") as client:
 
             async def recorded() -> bool:
-                lines = (await client.link.ask(q.Peers(), q.PeersReply)).nodes
+                lines = (await client.link.ask(q.Peers())).nodes
                 return [line.addresses for line in lines if line.name == "ben"] == [()]
 
             await until(recorded)
@@ -74,7 +74,7 @@ async def test_a_computer_that_changes_networks_tells_its_new_address(tmp_path: 
         async with network.client("ann") as ann:
 
             async def told(*expected: str) -> bool:
-                lines = (await ann.link.ask(q.Peers(), q.PeersReply)).nodes
+                lines = (await ann.link.ask(q.Peers())).nodes
                 return [line.addresses for line in lines if line.name == "ben"] == [expected]
 
             await until(lambda: told(f"tcp://127.0.0.1:{four}", f"tcp://127.0.0.1:{both}", f"tcp://[::1]:{both}"))
@@ -105,5 +105,5 @@ async def test_a_card_has_the_addresses_of_the_moment(tmp_path: Path) -> None:
         await network.up("ann", listen=("tcp://0.0.0.0:0",), hosts=lambda: tuple(hosts), timing=timing)
         async with network.client("ann") as ann:
             hosts.append("127.0.0.2")
-            [line] = (await ann.link.ask(q.Contacts(), q.ContactsReply)).contacts
+            [line] = (await ann.link.ask(q.Contacts())).contacts
             assert [urlsplit(address).hostname for address in line.addresses] == hosts

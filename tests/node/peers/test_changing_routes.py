@@ -47,7 +47,7 @@ class Firewall(Transport):
 
 async def connected(client: Client, other: str, scheme: str) -> bool:
     """Whether the session of a client's node with another one is over this transport."""
-    found = (await client.link.ask(q.ProbeAddresses(), q.AddressesProbed)).nodes
+    found = (await client.link.ask(q.ProbeAddresses())).nodes
     return any(node.name == other and node.remote.startswith(f"{scheme}://") for node in found)
 
 

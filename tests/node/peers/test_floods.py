@@ -9,7 +9,7 @@ import pytest
 
 from capsa.core.control.status import SlowedOwner
 from capsa.core.members.statements import NodeRecord, record
-from capsa.core.messages import Find, Found, Sync
+from capsa.core.messages import Find, Sync
 from capsa.core.peers import rate_limits
 from capsa.core.peers.rate_limits import RATES, Rate, Work
 from capsa.core.signatures import encode_signed
@@ -31,12 +31,12 @@ async def test_who_floods_is_slowed_down_and_named(
         for number in range(1, 9):
             values = NodeRecord(config.owner, (), 0, 0, "", False, 2**40 + number, f"ben {number}")
             signed = encode_signed(record(config.device, config.network, values))
-            await ben.ask("ann", Sync(records=(signed,)), Sync)
+            await ben.ask("ann", Sync(records=(signed,)))
         async with network.client("ann") as ann, network.client("cid") as cid:
             assert (await ann.status()).slowed == (SlowedOwner(config.owner, "ben", ("records",)),)
             async with asyncio.TaskGroup() as group:
                 for _ in range(AT_ONCE + 100):
-                    group.create_task(ben.ask("ann", Find((bytes(32),)), Found))
+                    group.create_task(ben.ask("ann", Find((bytes(32),))))
             status = await ann.status()
             assert [(one.owner, one.work) for one in status.slowed] == [(config.owner, ("records", "requests"))]
             assert (await cid.status()).slowed == (), "Ann passed on no more than she took in"

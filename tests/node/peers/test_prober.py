@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.messages import Ping, Pong, Sync
+from capsa.core.messages import Ping, Sync
 from capsa.core.peers.failure_detector import Settings
 from capsa.core.peers.probes import ProbeSettings
-from capsa.core.peers.rumours import ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour, is_proven_alive
+from capsa.core.peers.rumours import ProbedFor, ProbeFor, ProbePing, Rumour, is_proven_alive
 from capsa.errors import NotFoundError
 from capsa.node.members import membership
 from capsa.node.peers import prober
@@ -65,24 +65,24 @@ async def test_files_are_kept_and_found_though_sessions_come_and_go(tmp_path: Pa
 @pytest.mark.gate
 async def test_a_node_is_probed_for_others_whatever_its_version(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network, lying(network, "old") as old, lying(network, "eye") as eye:
-        await old.ask("ann", Ping(), Pong)
+        await old.ask("ann", Ping())
         nonce = bytes(16)
-        reply = await eye.ask("ann", ProbeFor(network.node("bob"), nonce), ProbedFor)
+        reply = await eye.ask("ann", ProbeFor(network.node("bob"), nonce))
         assert reply.reached
         assert is_proven_alive(network.node("bob"), eye.config.network, nonce, reply.proof)
-        assert await eye.ask("ann", ProbeFor(old.node, nonce), ProbedFor) == ProbedFor(True)
+        assert await eye.ask("ann", ProbeFor(old.node, nonce)) == ProbedFor(True)
         await network.down("bob")
-        assert await eye.ask("ann", ProbeFor(network.node("bob"), nonce), ProbedFor) == ProbedFor(False)
+        assert await eye.ask("ann", ProbeFor(network.node("bob"), nonce)) == ProbedFor(False)
         for nobody in (bytes(32), network.node("ann")):
             with pytest.raises(NotFoundError):
-                await eye.ask("ann", ProbeFor(nobody, nonce), ProbedFor)
+                await eye.ask("ann", ProbeFor(nobody, nonce))
 
 
 @pytest.mark.full
 async def test_what_another_did_not_sign_is_not_passed_on(tmp_path: Path) -> None:
     async with live(tmp_path, NAMES) as network, lying(network, "eye") as eye:
-        marks = (await eye.ask("ann", Sync(), Sync)).record_marks
+        marks = (await eye.ask("ann", Sync())).record_marks
         (incarnation,) = (mark.incarnation for mark in marks if mark.node == network.node("bob"))
         forged = [Rumour(network.node("bob"), incarnation, network.node(name), bytes(64)) for name in ("cid", "dan")]
-        reply = await eye.ask("ann", ProbePing(tuple(forged)), ProbePong)
+        reply = await eye.ask("ann", ProbePing(tuple(forged)))
         assert not set(forged) & set(reply.rumours)

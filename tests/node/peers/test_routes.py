@@ -64,7 +64,7 @@ async def test_a_newcomer_comes_to_use_the_cheapest_transport(tmp_path: Path, mo
         async with network.client("cid") as cid:
 
             async def is_so() -> bool:
-                nodes = (await cid.link.ask(q.ProbeAddresses(), q.AddressesProbed)).nodes
+                nodes = (await cid.link.ask(q.ProbeAddresses())).nodes
                 return [urlsplit(node.remote).scheme for node in nodes] == ["tcp"]
 
             await until(is_so)

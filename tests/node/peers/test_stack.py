@@ -39,7 +39,7 @@ async def test_a_node_that_does_not_listen_is_known_to_all(tmp_path: Path) -> No
         await network.up("hid", listen=())
         await network.acquainted("ann", "bob", "hid")
         async with network.client("bob") as bob:
-            reply = await bob.link.ask(q.Peers(), q.PeersReply)
+            reply = await bob.link.ask(q.Peers())
             assert [line.addresses for line in reply.nodes if line.name == "hid"] == [()]
         async with network.client("hid") as hid:
             assert (await hid.status()).reachable == "no"
@@ -66,7 +66,7 @@ async def test_a_command_that_runs_without_up_is_no_node_of_the_network(tmp_path
         async with network.client("bob") as bob:
 
             async def met() -> bool:
-                return (await bob.link.ask(c.Greet(), c.Greeted)).settled
+                return (await bob.link.ask(c.Greet())).settled
 
             await until(met)
         async with network.client("ann") as ann:
@@ -90,19 +90,19 @@ async def test_a_first_command_waits_until_gossip_has_named_the_other_nodes(tmp_
         async with network.client("bob") as bob:
 
             async def is_settled():
-                return (await bob.link.ask(c.Greet(), c.Greeted)).settled
+                return (await bob.link.ask(c.Greet())).settled
 
             await asyncio.wait_for(asked.wait(), PATIENCE_SECONDS)
             assert not await is_settled()
             may_answer.set()
             await until(is_settled)
-            assert (await bob.link.ask(c.Greet(), c.Greeted)).members == 2
+            assert (await bob.link.ask(c.Greet())).members == 2
 
 
 @pytest.mark.gate
 async def test_addresses_go_on_the_contact_card(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network, network.client("bob") as bob:
-        reply = await bob.link.ask(q.Contacts(), q.ContactsReply)
+        reply = await bob.link.ask(q.Contacts())
         assert {line.addresses for line in reply.contacts} == {(network.address("ann"),), (network.address("bob"),)}
 
 
@@ -113,17 +113,17 @@ async def test_a_node_that_is_ready_has_said_where_it_listens(tmp_path: Path) ->
         await network.down("ann")
         ready = await network.up("ann")
         async with network.client("ann") as ann:
-            reply = await ann.link.ask(q.Contacts(), q.ContactsReply)
+            reply = await ann.link.ask(q.Contacts())
         assert [line.addresses for line in reply.contacts] == [ready.listen]
 
 
 async def test_a_node_that_is_ending_is_no_node_to_wait_for(tmp_path: Path) -> None:
     """Else `restart` would take it for the one that has started again."""
     async with live(tmp_path, "ann") as network, network.client("ann") as ann:
-        await ann.link.ask(c.Greet(), c.Greeted)
+        await ann.link.ask(c.Greet())
         network.shutdown("ann").ask(again=True)
         async with network.client("ann") as newcomer:
             with pytest.raises(UnreachableError):
-                await newcomer.link.ask(c.Greet(), c.Greeted)
+                await newcomer.link.ask(c.Greet())
         # A gateway that finishes its requests keeps its connection.
-        assert (await ann.link.ask(c.Greet(), c.Greeted)).serving
+        assert (await ann.link.ask(c.Greet())).serving

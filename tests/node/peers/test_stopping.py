@@ -14,8 +14,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.runtime import SystemClock, ThreadWorkers
-from capsa.core.control.commands import Greet, Greeted
-from capsa.core.control.members import PublishStatements, StatementsPublished
+from capsa.core.control.commands import Greet
+from capsa.core.control.members import PublishStatements
 from capsa.core.ids import NodeId
 from capsa.core.members import statements as st
 from capsa.core.signatures import encode_signed
@@ -41,12 +41,12 @@ async def test_a_revocation_that_found_no_room_is_known_after_a_stop(tmp_path: P
         )
         async with network.client("ann") as client:
             with patch.object(State, "learnt", side_effect=NoSpaceError("It is full.")), pytest.raises(NoSpaceError):
-                await client.link.ask(PublishStatements((encode_signed(revocation),)), StatementsPublished)
-            assert (await client.link.ask(Greet(), Greeted)).members == 1
+                await client.link.ask(PublishStatements((encode_signed(revocation),)))
+            assert (await client.link.ask(Greet())).members == 1
         await network.down("ann")
         await network.up("ann")
         async with network.client("ann") as client:
-            assert (await client.link.ask(Greet(), Greeted)).members == 1
+            assert (await client.link.ask(Greet())).members == 1
 
 
 async def test_all_addresses_that_answered_are_stored_at_a_stop() -> None:

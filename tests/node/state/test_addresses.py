@@ -30,7 +30,7 @@ async def test_a_member_is_found_again_after_a_restart_when_all_known_addresses_
 
         async def told() -> bool:
             async with network.client("ben") as ben:
-                return all(line.addresses != (here,) for line in (await ben.link.ask(q.Peers(), q.PeersReply)).nodes)
+                return all(line.addresses != (here,) for line in (await ben.link.ask(q.Peers())).nodes)
 
         await until(told)
         await network.down("ben")

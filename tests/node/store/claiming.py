@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from capsa.core.claims import ClaimItem, ClaimPart, make_part
 from capsa.core.ids import BlockId, ClaimId, block_id
-from capsa.core.messages import Claim, Claimed, Put
+from capsa.core.messages import Claim, Put
 from tests.node.liar import Liar
 from tests.node.network import Network, noise
 
@@ -34,4 +34,4 @@ async def put(eye: Liar, claim: ClaimId, seed: str) -> BlockId:
 async def missing(eye: Liar, part: ClaimPart) -> tuple[int, ...]:
     """Show ann's node a claim; which of its blocks it lacks."""
     indexes = tuple(range(len(part.blocks)))
-    return (await eye.ask("ann", Claim(part.signed, indexes, NONCE), Claimed)).missing
+    return (await eye.ask("ann", Claim(part.signed, indexes, NONCE))).missing

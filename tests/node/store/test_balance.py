@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.control.status import Balance, BalanceReply
+from capsa.core.control.status import Balance
 from tests.node.network import Network, live, noise, write
 
 
 async def balance_of(network: Network, name: str) -> dict[bytes, tuple[int, int]]:
     async with network.client(name) as client:
-        reply = await client.link.ask(Balance(), BalanceReply)
+        reply = await client.link.ask(Balance())
     return {line.owner: (line.kept_for, line.kept_by) for line in reply.owners}
 
 

@@ -42,7 +42,7 @@ async def test_what_scrubbing_finds_is_mended(tmp_path: Path, rotten: str) -> No
         async with network.client(rotten) as client:
 
             async def found() -> bool:
-                return (await client.link.ask(q.MaintenanceStatus(), q.MaintenanceStatusReply)).scrub_damaged > 0
+                return (await client.link.ask(q.MaintenanceStatus())).scrub_damaged > 0
 
             async def mended() -> bool:
                 status = await client.status()

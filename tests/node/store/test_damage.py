@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capsa.client.scan.jobs import Stored
 from capsa.core.claims import ClaimItem, make_part
 from capsa.core.ids import ClaimId, block_id
-from capsa.core.messages import Claim, Claimed
+from capsa.core.messages import Claim
 from capsa.stores.disk import Disk
 from tests.node.liar import lying
 from tests.node.network import FAST, Client, content_of, live, noise, until, write
@@ -122,7 +122,7 @@ async def test_what_is_lost_for_good_does_not_keep_the_rest_from_coming_back(tmp
             item = ClaimItem(ClaimId(bytes([number] * 16)), 1, 0, (lost,), (6,))
             key, home = network.owner("ann").signing, network.node("ann")
             part = make_part(key, eye.config.network, home, 0, [item])
-            assert (await eye.ask("bob", Claim(part.signed, (0,), bytes(16)), Claimed)).missing == (0,)
+            assert (await eye.ask("bob", Claim(part.signed, (0,), bytes(16)))).missing == (0,)
         await network.down("cid")
         await network.down("ann")
         shutil.rmtree(tmp_path / "ann" / "store")

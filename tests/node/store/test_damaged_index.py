@@ -44,4 +44,4 @@ async def test_status_answers_when_the_index_is_damaged_meanwhile(tmp_path: Path
             file.write(noise(index.stat().st_size - PAGE_SIZE))
         async with network.client("ann") as ann:
             assert (await ann.status()).failure == "The store's index is damaged."
-            assert (await ann.link.ask(q.MaintenanceStatus(), q.MaintenanceStatusReply)).scrub_damaged == 0
+            assert (await ann.link.ask(q.MaintenanceStatus())).scrub_damaged == 0

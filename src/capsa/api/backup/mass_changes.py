@@ -18,7 +18,6 @@ from capsa.core.catalog.heads import Head
 from capsa.core.control.catalog import FindOldHeads
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange, OwnChange
-from capsa.core.messages import OldHeads
 from capsa.errors import CapsaError, DiskError, IntegrityError
 from capsa.runtime import Lane
 from capsa.stores.health_records import RecordKind, as_json, as_msgpack, name_for
@@ -141,8 +140,8 @@ async def _first_watch(connection: CommandContext, contents: CurrentContents) ->
     link = connection.link
     here = (connection.home.node,)
     try:
-        first = (await link.ask(FindOldHeads(0, here), OldHeads)).first
-        heads = (await link.ask(FindOldHeads(first + 1, here), OldHeads)).heads
+        first = (await link.ask(FindOldHeads(0, here))).first
+        heads = (await link.ask(FindOldHeads(first + 1, here))).heads
     except (IntegrityError, DiskError) as error:
         log_suppressed(error, reason="Without a readable history, every change since the first backup is counted.")
         return ChangeWatch(0, 0)

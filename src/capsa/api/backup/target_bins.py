@@ -18,7 +18,7 @@ from capsa.api.targets.tasks import run_task
 from capsa.client.bin.listing import removed_versions_of
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.bucket.objects import SEGMENT_SIZE
-from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
+from capsa.core.control.target_bins import DescribeTargetBin
 from capsa.core.control.targets import TargetLine, Task
 from capsa.core.targets.deletion import reserve_size
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError, UnreachableError
@@ -127,7 +127,7 @@ async def _examine(connection: CommandContext, line: TargetLine) -> _Deletable:
     """Return the data that emptying a target's bin would delete now."""
     claims, only_there, after = set[bytes](), set[bytes](), b""
     while True:
-        found = await connection.link.ask(DescribeTargetBin(line.id, after), TargetBin)
+        found = await connection.link.ask(DescribeTargetBin(line.id, after))
         claims.update(found.claims)
         only_there.update(found.claims[index] for index in found.only_there)
         if not (after := found.last):

@@ -32,8 +32,7 @@ from capsa.client.snapshots.settings import (
 )
 from capsa.core.backup.records import SETTLED_MAX, mark_of
 from capsa.core.batches import batched
-from capsa.core.catalog.chains import ChainReply, TellChain
-from capsa.core.control.commands import Done
+from capsa.core.catalog.chains import TellChain
 from capsa.core.control.targets import DeviceMark, RelyOnTarget, RemovalsCopied
 from capsa.core.copies.grades import Grade
 from capsa.core.messages import LIST_MAX
@@ -130,7 +129,7 @@ async def _copy_removals(connection: CommandContext) -> None:
     with suppress_and_log(
         CapsaError, reason="The targets keep the deleted files until an update records the removals."
     ):
-        contents, chain = await connection.contents(), await link.ask(TellChain(), ChainReply)
+        contents, chain = await connection.contents(), await link.ask(TellChain())
         own = {contents.owner.device, chain.device, *chain.ended}
         others = [head for device, head in contents.newest.items() if device not in own]
         own_roots = [root for device, root in contents.roots.items() if device in own]
@@ -139,7 +138,7 @@ async def _copy_removals(connection: CommandContext) -> None:
             await connection.files().recorder.transact(partial(CatalogTransaction.copy_in, entries=some))
         if not (contents.gaps or contents.awaited):
             marks = tuple(DeviceMark(head.device, head.sequence) for head in others[:LIST_MAX])
-            await link.ask(RemovalsCopied(marks), Done)
+            await link.ask(RemovalsCopied(marks))
 
 
 async def _claim_inherited(connection: CommandContext, updates: Sequence[TargetUpdate]) -> bool:
@@ -176,21 +175,21 @@ async def relying_only_on(connection: CommandContext, target: str) -> AsyncItera
     Afterwards, record which snapshots the given target still lacks.
     """
     lacks: tuple[str, ...] = ()
-    await connection.link.ask(RelyOnTarget(target), Done)
+    await connection.link.ask(RelyOnTarget(target))
     try:
         yield
         await count_needed(connection)
         if (count := (await cached_summary(connection.link)).current) and not count.of(Grade.UNKNOWN, Grade.LOST):
             lacks = count.damaged
     finally:
-        await connection.link.ask(RelyOnTarget(target, lacks), Done)
+        await connection.link.ask(RelyOnTarget(target, lacks))
         await count_needed(connection)
 
 
 async def is_safe_to_delete(connection: CommandContext) -> bool:
     """Whether deleting data is safe: the catalog is complete and not forked, and no mass change is unacknowledged."""
     try:
-        contents, chain = await connection.contents(), await connection.link.ask(TellChain(), ChainReply)
+        contents, chain = await connection.contents(), await connection.link.ask(TellChain())
         if any(head.device == chain.device and one is Branch.BEYOND for head, one in contents.branches.items()):
             return False
         # The returned result is checked too, because a full disk may have prevented saving it.

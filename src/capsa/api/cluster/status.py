@@ -17,7 +17,7 @@ from capsa.api.home.connection import CommandContext, connect_home, connect_runn
 from capsa.api.home.node_status import ask_peers, ask_status, ask_unfinished
 from capsa.api.home.running_node import attempts
 from capsa.api.keystore.unlock import only_unlocked, unlock_with
-from capsa.core.control.catalog import MembersSynced, SyncWithMembers
+from capsa.core.control.catalog import SyncWithMembers
 from capsa.core.ids import format_id
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError
 from capsa.suppression import log_suppressed
@@ -88,7 +88,7 @@ async def wait_until_connected(nodes: Sequence[ClusterNode]) -> None:
             # Make the nodes gossip now instead of at their next interval. The round after the last connection spreads
             # the catalogs.
             for connection in connections:
-                await connection.link.ask(SyncWithMembers(), MembersSynced)
+                await connection.link.ask(SyncWithMembers())
             if not late:
                 return
             if is_last:

@@ -27,8 +27,7 @@ from capsa.client.copies.replication import cached_summary
 from capsa.client.listings.publications import read_publications
 from capsa.client.needs.offload import ask_room
 from capsa.client.scan.jobs import Progress, ignore_progress
-from capsa.core.control.commands import Done
-from capsa.core.control.packs import AllowedFormats, CheckFormats, ForgetPieces
+from capsa.core.control.packs import CheckFormats, ForgetPieces
 from capsa.core.copies.offload import window_size
 from capsa.core.files.pack_usage import Rewrite
 from capsa.core.files.pages import DEFAULT_SHAPE
@@ -144,7 +143,7 @@ async def _compact(
     async with snapshot_service(connection) as snapshots, compaction_lock(connection.home.root):
         on_begin()
         first = survey = await _survey(connection, puts=puts)
-        may_pack = (await connection.link.ask(CheckFormats(), AllowedFormats)).for_owner
+        may_pack = (await connection.link.ask(CheckFormats())).for_owner
         left = _live_size(first) if asked else max(_MOVED_MAX, _live_size(first) // _AUTOMATIC_DIVISOR)
         while may_pack and (budget := min(left, _MOVED_MAX, await _write_budget(connection, survey))) > 0:
             rewrite = survey.usage.choose(budget, DEFAULT_SHAPE, _PIECES_MAX)
@@ -163,7 +162,7 @@ async def _compact(
     # Unused pieces leave the deduplication index only if all of it is cleared. The next put then rebuilds it from the
     # catalog.
     if may_pack:
-        await connection.link.ask(ForgetPieces(4 * first.usage.pieces + 100_000), Done)
+        await connection.link.ask(ForgetPieces(4 * first.usage.pieces + 100_000))
     return _summary(first, done)
 
 

@@ -57,7 +57,7 @@ async def is_last_device(connection: CommandContext) -> bool:
 
 async def undo_leaving(connection: CommandContext) -> Departure:
     """Stay in the network, and keep copies for others again; `RefusedError` if this computer has left."""
-    return _departure(await connection.link.ask(Leave(LeaveStep.UNDO), LeaveReply))
+    return _departure(await connection.link.ask(Leave(LeaveStep.UNDO)))
 
 
 async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterator[Departure]:
@@ -75,7 +75,7 @@ async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterat
                 web="Start the other hosts first.",
             ),
         )
-    reply = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN), LeaveReply)
+    reply = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN))
     if not (now or reply.left):
         if reply.others:
             await _read_own_copies(connection)
@@ -88,7 +88,7 @@ async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterat
         else None
     )
     if not reply.left:
-        reply = await connection.link.ask(Leave(LeaveStep.END, await sign_own_revocation(connection)), LeaveReply)
+        reply = await connection.link.ask(Leave(LeaveStep.END, await sign_own_revocation(connection)))
     yield _departure(reply, loss)
 
 
@@ -110,9 +110,9 @@ async def hand_over(connection: CommandContext) -> AsyncIterator[Departure]:
     The node accepts no new copies until `undo_leaving` is called. Raises `RefusedError` as `leave` does, and at once if
     no other node is connected.
     """
-    if not (before := await connection.link.ask(Leave(), LeaveReply)).others:
+    if not (before := await connection.link.ask(Leave())).others:
         raise _refusal(Readiness.NO_OTHERS, before)
-    before = await connection.link.ask(Leave(LeaveStep.BEGIN), LeaveReply)
+    before = await connection.link.ask(Leave(LeaveStep.BEGIN))
     async for reply in _follow_hand_over(connection, before, with_own_files=False):
         yield _departure(reply)
 
@@ -126,7 +126,7 @@ async def _follow_hand_over(
     """
     stalled = 0
     async for _ in status_polls(None):
-        reply = await connection.link.ask(Leave(), LeaveReply)
+        reply = await connection.link.ask(Leave())
         reply = reply if with_own_files else replace(reply, alone=0)
         yield reply
         readiness = judge_readiness(reply)

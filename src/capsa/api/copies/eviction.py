@@ -13,7 +13,7 @@ from capsa.api.members.network import ask_balance
 from capsa.api.members.roster import find_nodes, find_subjects
 from capsa.api.results import EvictedOwner
 from capsa.client.members import read_roster
-from capsa.core.control.copies import Evict, Evicted
+from capsa.core.control.copies import Evict
 from capsa.core.ids import OwnerId, format_id, parse_id
 from capsa.core.members.member_list import list_members
 from capsa.core.members.names import ID_SHOWN, Named, check_one_member, find_named
@@ -31,7 +31,7 @@ async def evict(connection: CommandContext, names: Sequence[str], *, undo: bool 
     peers, roster = await ask_peers(connection.link), await read_roster(connection.link, connection.home.network)
     held = [parse_id(one.owner) for one in (await ask_balance(connection)).owners if one.kept_for] if names else []
     owners = {owner for name in names for owner in _find_owners(name, peers, roster, held)}
-    reply = await connection.link.ask(Evict(tuple(sorted(owners)), undo), Evicted)
+    reply = await connection.link.ask(Evict(tuple(sorted(owners)), undo))
     left = [one.owner for one in reply.owners if one.size_bytes]
     found, _ = await find_last_copies(connection.link, {connection.home.node}, left) if left else ((), True)
     last = {parse_id(one.owner): one.size for one in found}

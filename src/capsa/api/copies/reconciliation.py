@@ -35,7 +35,6 @@ from capsa.client.scan.jobs import ignore_progress
 from capsa.client.snapshots.earlier_versions import EarlierVersions
 from capsa.client.snapshots.renewal import Renewal, if_possible
 from capsa.core.control.claims import RepeatReleases
-from capsa.core.control.commands import Done
 from capsa.core.copies.grades import TargetCoverage
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.copies.repair_plan import (
@@ -275,6 +274,6 @@ async def release_claims(connection: CommandContext, *, at_once: bool = False) -
             await files.catalog.release_stale()
             needed = await NeededData.open(connection.link, await connection.contents())
             await EarlierVersions(files.recorder, StateFiles(home.root), needed).remove_postponed()
-            await connection.link.ask(RepeatReleases(), Done)
+            await connection.link.ask(RepeatReleases())
             swept = await ClaimSweeper(files.recorder, StateFiles(home.root), devices).run(at_once=at_once)
     return swept

@@ -24,7 +24,7 @@ from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import PathRange, PathRanges
-from capsa.core.control.copies import Repairs, RepairsReply
+from capsa.core.control.copies import Repairs
 from capsa.core.copies.grades import Grade, Replication
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.files.names import as_stored_path, nothing_under, prefix_spellings
@@ -288,7 +288,7 @@ def _is_unclaimed(version: VersionEntry, replication: Replication) -> bool:
 async def _finish_repairs(link: ControlClient) -> int:
     """Wait until the node has made what copies it can; return how many other nodes take blocks."""
     while True:
-        reply = await link.ask(Repairs(), RepairsReply)
+        reply = await link.ask(Repairs())
         if not reply.under_way:
             return reply.takers
         await asyncio.sleep(_POLL_SECONDS)

@@ -23,8 +23,8 @@ from capsa.client.copies.verification import find_copies
 from capsa.client.link import ControlClient
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.control.catalog import MembersSynced, SyncWithMembers
-from capsa.core.control.commands import CopiesReply, CountWatched
+from capsa.core.control.catalog import SyncWithMembers
+from capsa.core.control.commands import CountWatched
 from capsa.core.copies.grades import Grade, effective_grade
 from capsa.core.files.names import Spellings
 from capsa.errors import RefusedError
@@ -67,7 +67,7 @@ async def wait_for_copies(
     elif not unless_full:
         # A node that was restored from a disk image learns only from the members which files it stored later. Backups,
         # which set `unless_full`, have asked them already.
-        await link.ask(SyncWithMembers(), MembersSynced)
+        await link.ask(SyncWithMembers())
     if (left := await _wait_for_targets(connection, waiting, timeout, on_targets, on_failure)) is not None:
         return left
     short, may_disregard = 0, not paths and connection.opened is not None
@@ -148,7 +148,7 @@ async def _does_catalog_lack_copies(connection: CommandContext) -> bool:
     if connection.opened is None:
         return False
     async for pages in abatched((await connection.contents()).pages(), BATCH_MAX):
-        reply = await connection.link.ask(CountWatched(tuple(page.claim for _, page in pages)), CopiesReply)
+        reply = await connection.link.ask(CountWatched(tuple(page.claim for _, page in pages)))
         if any(durable < wanted for durable, wanted in zip(reply.durable, reply.wanted, strict=True)):
             return True
     return False

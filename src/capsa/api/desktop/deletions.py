@@ -28,7 +28,7 @@ from capsa.api.space.reclamation import (
     reclaim,
 )
 from capsa.api.targets.listing import ask_targets
-from capsa.core.control.claims import BinShares, DescribeBin
+from capsa.core.control.claims import DescribeBin
 from capsa.core.health.space import Use
 from capsa.errors import ChangedError
 
@@ -146,7 +146,7 @@ async def _describe_forgetting(connection: CommandContext, plan: Reclamation) ->
 async def preview_bin(connection: CommandContext) -> BinPreview:
     """Return what emptying this computer's bin would lose. This needs unlocked keys."""
     planned = await empty_bin(connection, preview=True)
-    shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
+    shares = (await connection.link.ask(DescribeBin())).owners
     # The size of the owner's share is left out, because outdated metadata adds to it without any further loss.
     of_others = sorted((one.owner, one.size) for one in shares if one.owner != connection.home.owner)
     # Only the endangered files count. The rest of a prediction, such as the state of the nodes, changes all the time.

@@ -18,7 +18,6 @@ from capsa.client.drill.link import DrillLink
 from capsa.client.drill.trial import DrillAttempt, DrillOptions
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.catalog import EndDrill
-from capsa.core.control.commands import Done
 from capsa.core.drill import SAMPLE_SIZE, SEED_SIZE, Drill, DrillHistory, Miss, Outcome, with_targets
 from capsa.errors import CapsaError, LostConnectionError, UnreachableError
 from capsa.runtime import Lane
@@ -105,6 +104,6 @@ async def _try_all(
         except UnreachableError:
             absent.append(line.name)
         lost |= trial.suspects
-    await connection.link.ask(EndDrill(), Done)
+    await connection.link.ask(EndDrill())
     lacking = {line.name for line in lines if line.lacks_other_computers}
     return with_targets(members, tried, absent, lacking), lost

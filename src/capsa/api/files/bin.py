@@ -36,8 +36,8 @@ from capsa.client.snapshots.rewind import read_past, rewind
 from capsa.core.access import is_reserved
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.control.claims import BinShares, DescribeBin
-from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.control.claims import DescribeBin
+from capsa.core.control.commands import EmptyBin
 from capsa.core.files.names import Spellings, check_new_path, check_path, overlap
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import format_id
@@ -135,7 +135,7 @@ async def empty_bin(
     """
     loss, members = None, list[str]()
     with suppress_and_log(CapsaError, reason="The bin can be emptied without naming the members who have files in it."):
-        shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
+        shares = (await connection.link.ask(DescribeBin())).owners
         members = [one.name for one in shares if one.owner != connection.home.owner]
     # Emptying the bin is how users free a full disk, so a failed prediction must not prevent it.
     with suppress_and_log(CapsaError, TimeoutError, reason="The result says that the loss is unknown."):
@@ -144,7 +144,7 @@ async def empty_bin(
             loss = await predict_bin_loss(connection)
     if preview:
         return EmptiedBin(loss=loss, members=tuple(members))
-    done = await connection.link.ask(EmptyBin(), BinEmptied)
+    done = await connection.link.ask(EmptyBin())
     emptied = EmptiedBin(done.blocks, done.size_bytes, done.unfinished, done.freed, done.left, loss, tuple(members))
     on_emptied(emptied)
     await _check_shared_caps(connection, unlock)

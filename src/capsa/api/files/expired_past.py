@@ -12,12 +12,11 @@ from capsa.api.targets.listing import ask_targets
 from capsa.client.snapshots.rewind import PastContents, find_restorable_time
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import find_forgotten, find_replaced
-from capsa.core.control.catalog import CheckExpiredHeads, ExpiredHeadsChecked, FindOldHeads
-from capsa.core.control.claims import BlockLocations, LocateBlocks
+from capsa.core.control.catalog import CheckExpiredHeads, FindOldHeads
+from capsa.core.control.claims import LocateBlocks
 from capsa.core.ids import NodeId, format_id
 from capsa.core.members.features import latest_features
 from capsa.core.members.roster import Roster
-from capsa.core.messages import OldHeads
 from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import DiskError, IntegrityError, NotFoundError
 
@@ -86,21 +85,19 @@ def _report_gap(certain: int, folder: str) -> FailedFile:
 
 async def _find_heads_here(connection: CommandContext, before: float) -> list[Head]:
     """Return the last catalog heads (root pointers) before a Unix time, from this computer's own records."""
-    reply = await connection.link.ask(FindOldHeads(int(before), (connection.home.node,)), OldHeads)
+    reply = await connection.link.ask(FindOldHeads(int(before), (connection.home.node,)))
     return [Head.parse(signed, connection.home.network) for signed in reply.heads]
 
 
 async def _is_kept(connection: CommandContext, before: float, ripe: float, nodes: Sequence[NodeId]) -> bool:
-    return (
-        await connection.link.ask(CheckExpiredHeads(int(before), int(ripe), tuple(nodes)), ExpiredHeadsChecked)
-    ).is_kept
+    return (await connection.link.ask(CheckExpiredHeads(int(before), int(ripe), tuple(nodes)))).is_kept
 
 
 async def _shortest_period(connection: CommandContext) -> int:
     """Return the shortest time, in seconds, for which the bins of the nodes and targets keep earlier catalogs."""
     periods = [line.bin_days * _DAY_SECONDS for line in await ask_targets(connection)]
     if not periods or connection.facts.members > 1:
-        periods.append((await connection.link.ask(LocateBlocks(()), BlockLocations)).bin_seconds)
+        periods.append((await connection.link.ask(LocateBlocks(()))).bin_seconds)
     return min(periods)
 
 

@@ -35,7 +35,7 @@ from capsa.client.scan.jobs import Job, Progress, ignore_progress
 from capsa.client.scan.jobs import PutOptions as PutOptions  # noqa: PLC0414 - re-exported for the frontends
 from capsa.client.scan.sources import Readable, ResumedSource, Source, StreamSource, view_of_bytes
 from capsa.client.scan.walk import only_in_cloud
-from capsa.core.control.commands import Greet, Greeted
+from capsa.core.control.commands import Greet
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import check_new_path
 from capsa.core.files.pages import DEFAULT_SHAPE, INLINE_SIZE_MAX
@@ -157,7 +157,7 @@ def _is_alone(stored: StoredFile) -> bool:
 
 async def _for_network(connection: CommandContext, options: PutOptions) -> PutOptions:
     """Return the options with `needs_holder` off if the network has no other computer, since every put would fail."""
-    if options.needs_holder and (await connection.link.ask(Greet(), Greeted)).members < 2:
+    if options.needs_holder and (await connection.link.ask(Greet())).members < 2:
         return replace_options(options, needs_holder=False)
     return options
 

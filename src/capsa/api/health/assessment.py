@@ -29,8 +29,8 @@ from capsa.client.catalog.current import CatalogLostError, ask_heads, find_missi
 from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.count import count_files
 from capsa.core.catalog.heads import Head
-from capsa.core.control.claims import BinShare, BinShares, DescribeBin
-from capsa.core.control.status import Balance, BalanceLine, BalanceReply
+from capsa.core.control.claims import BinShare, DescribeBin
+from capsa.core.control.status import Balance, BalanceLine
 from capsa.core.copies.grades import Grade, GradeSummary, effective_grade
 from capsa.core.copies.reconciliation import WEEK_SECONDS
 from capsa.core.health.departures import find_departed
@@ -327,7 +327,7 @@ async def _find_binned(connection: CommandContext) -> BinShare | None:
     This is an estimate for the other nodes' bins too, since they learned of the removals at about the same time.
     """
     with suppress(DiskError):
-        shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
+        shares = (await connection.link.ask(DescribeBin())).owners
         return next((share for share in shares if share.owner == connection.home.owner), None)
     return None
 
@@ -335,5 +335,5 @@ async def _find_binned(connection: CommandContext) -> BinShare | None:
 async def _find_hosted_owners(connection: CommandContext) -> tuple[BalanceLine, ...]:
     """Return the other owners whose data this node holds."""
     with suppress(DiskError):
-        return tuple(line for line in (await connection.link.ask(Balance(), BalanceReply)).owners if line.kept_for)
+        return tuple(line for line in (await connection.link.ask(Balance())).owners if line.kept_for)
     return ()

@@ -15,10 +15,8 @@ from capsa.api.targets.listing import ask_targets
 from capsa.core.control.status import (
     DescribeStanding,
     Examine,
-    Examined,
     NodeTransfers,
     PeerLine,
-    Standing,
     StatusReply,
 )
 from capsa.core.copies.grades import ShortLine
@@ -203,7 +201,7 @@ class Sampler:
 async def ask_figures(connection: CommandContext) -> Figures:
     """Return the local node's current metrics."""
     sample = await Sampler(connection).take()
-    status, examined = sample.status, await connection.link.ask(Examine(), Examined)
+    status, examined = sample.status, await connection.link.ask(Examine())
     return Figures(
         health=sample.health_status.health,
         failure=status.failure,
@@ -252,7 +250,7 @@ async def watch_traffic(connection: CommandContext, interval: float) -> AsyncIte
 
 async def find_failure(connection: CommandContext) -> str:
     """Return a sentence that says why the local node cannot serve requests, or an empty string if it can."""
-    if (await connection.link.ask(DescribeStanding(), Standing)).is_expelled:
+    if (await connection.link.ask(DescribeStanding())).is_expelled:
         return EXPELLED
     return (await ask_status(connection.link)).failure
 

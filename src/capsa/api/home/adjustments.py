@@ -34,14 +34,12 @@ async def adjust_node(
         check_rate_limit(limit_upload)
     if pause_seconds is not None and not 0 <= pause_seconds <= PAUSE_SECONDS_MAX:
         raise UsageError("A pause lasts 24 hours at most.", "Give 0 to 24 hours.")
-    await connection.link.ask(
-        Adjust(capacity, limit_upload, pause_seconds, pause_on_metered, pause_on_battery), Adjusted
-    )
+    await connection.link.ask(Adjust(capacity, limit_upload, pause_seconds, pause_on_metered, pause_on_battery))
 
 
 async def ask_pause(connection: CommandContext) -> Adjusted:
     """Return whether and why the node is paused."""
-    return await connection.link.ask(Adjust(), Adjusted)
+    return await connection.link.ask(Adjust())
 
 
 async def paused_until(connection: CommandContext) -> datetime | None:

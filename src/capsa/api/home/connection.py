@@ -290,7 +290,7 @@ async def _wait_until_settled(link: ControlClient, facts: Greeted, settle: float
     """Poll the node until it has reached the other members or the time is up; return its last greeting."""
     if settle and not facts.settled:
         async for _ in attempts(settle, _ADMISSION_POLL_SECONDS):
-            if (facts := await link.ask(Greet(), Greeted)).settled:
+            if (facts := await link.ask(Greet())).settled:
                 break
     return facts
 

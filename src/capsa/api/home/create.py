@@ -286,7 +286,7 @@ async def _seek_admission(link: ControlClient, seconds: float, after_refusal: fl
     """
     loop = asyncio.get_running_loop()
     give_up, refused = loop.time() + seconds, False
-    while not (facts := await link.ask(Greet(), Greeted)).admitted and loop.time() < give_up:
+    while not (facts := await link.ask(Greet())).admitted and loop.time() < give_up:
         if facts.refusal and not refused:
             refused, give_up = True, min(give_up, loop.time() + after_refusal)
         await asyncio.sleep(_POLL_SECONDS)

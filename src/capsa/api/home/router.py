@@ -16,7 +16,7 @@ from capsa.api.home.addresses import check_public_host
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.running_node import no_node
 from capsa.api.home.settings import HomeSettings, settings_or_defaults, write_settings
-from capsa.core.control.adjustments import DescribeRouter, RouterReport, RouterSet, SetRouter
+from capsa.core.control.adjustments import DescribeRouter, RouterReport, SetRouter
 from capsa.core.peers.port_mapping import WORDS, Outcome, State
 from capsa.errors import CapsaError, NoSpaceError, from_os_error
 from capsa.platform.machine.network import local_network_hint
@@ -101,7 +101,7 @@ def _record(root: Path, identity: str) -> None:
 
 async def ask_router(connection: CommandContext, *, wait: bool = False) -> Router:
     """Return the status of port forwarding. If `wait` is true, wait up to 8 seconds for a running attempt."""
-    reply = await connection.link.ask(DescribeRouter(wait), RouterReport)
+    reply = await connection.link.ask(DescribeRouter(wait))
     if not connection.facts.serving and settings_or_defaults(connection.home.root).map_port:
         reply = RouterReport((), reply.host, *WORDS[Outcome.NO_NODE])
     state, advice = cast(State, reply.state), reply.advice
@@ -119,7 +119,7 @@ async def set_router(connection: CommandContext, *, map_port: bool | None = None
     host = None if host is None else check_public_host(host)
     if not connection.facts.serving:
         raise no_node()
-    root, reply = connection.home.root, await connection.link.ask(SetRouter(map_port, host), RouterSet)
+    root, reply = connection.home.root, await connection.link.ask(SetRouter(map_port, host))
 
     def remember() -> None:
         # Switching off keeps the record of the allowed router. Without a record, a service that starts with port

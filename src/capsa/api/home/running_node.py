@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 from capsa.advice import advise
 from capsa.api.home.folder import DataDirectory
 from capsa.client.link import ControlClient
-from capsa.core.control.commands import COMMAND_MESSAGES, End, Greet, Greeted
+from capsa.core.control.commands import End, Greet, Greeted
 from capsa.errors import (
     DeadlineError,
     HomeInUseError,
@@ -58,7 +58,7 @@ def link_to_node(
 
 
 async def _connect(home: DataDirectory) -> Session:
-    return await connect(UnixTransport(), home.socket, COMMAND_MESSAGES)
+    return await connect(UnixTransport(), home.socket)
 
 
 async def join_node(home: DataDirectory, on_silent: OnSilent = lambda _: None) -> tuple[Session, Greeted] | None:
@@ -80,11 +80,11 @@ async def join_node(home: DataDirectory, on_silent: OnSilent = lambda _: None) -
     except UnreachableError:
         session.abort()
         return None
+    except ProtocolError:
+        session.abort()
+        raise
     finally:
         silence.cancel()
-    if not isinstance(reply.body, Greeted):
-        session.abort()
-        raise ProtocolError("The node sent an unexpected answer.", "Restart the node with this version of capsa.")
     session.channel.agree(large=reply.body.large)
     return session, reply.body
 

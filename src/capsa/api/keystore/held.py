@@ -16,7 +16,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import SETTINGS_FILE
 from capsa.api.keystore.unlock import ask_unlocked_seconds
 from capsa.client.batches import SharedAnswer
-from capsa.core.control.commands import Greet, Greeted
+from capsa.core.control.commands import Greet
 from capsa.core.keys import OwnerKeys
 from capsa.runtime import loop_time
 
@@ -64,7 +64,7 @@ class HeldKeys:
 
     async def refresh(self) -> None:
         """Reload the owner's desired number of copies from the node, because it may change while a program runs."""
-        facts, known = await self._locked.link.ask(Greet(), Greeted), self._locked.facts
+        facts, known = await self._locked.link.ask(Greet()), self._locked.facts
         self._asked_at = loop_time()
         if facts.copy_rule != known.copy_rule:
             self._locked = replace(self._locked, facts=facts)

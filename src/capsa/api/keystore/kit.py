@@ -21,7 +21,7 @@ from capsa.api.keystore.unlock import Unlocker
 from capsa.api.members.network import make_contact_card
 from capsa.api.members.rotation import newest_secret
 from capsa.client.members import read_roster
-from capsa.core.control.status import Probe, Probed
+from capsa.core.control.status import Probe
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import format_card, parse_card
@@ -71,7 +71,7 @@ async def try_printed_card(connection: CommandContext) -> str:
         return "outdated"
     others = [member for member in card.members if member.node != connection.home.node]
     probes = [Probe(address, member.node) for member in others for address in member.addresses]
-    found = await in_parallel(lambda probe: connection.link.ask(probe, Probed), probes)
+    found = await in_parallel(connection.link.ask, probes)
     return "reachable" if any(one.outcome == "expected" for one in found) else "unreachable"
 
 

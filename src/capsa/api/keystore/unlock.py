@@ -18,11 +18,8 @@ from capsa.client.link import ControlClient
 from capsa.core.control.commands import (
     KEYS_SECONDS_MAX,
     AreKeysKept,
-    Done,
     DropKeys,
     KeepKeys,
-    KeysKept,
-    KeysTaken,
     TakeKeys,
 )
 from capsa.core.keys import OwnerKeys
@@ -139,7 +136,7 @@ async def unlock_home(
         await asyncio.to_thread(remember_keys, home, entropy)
     if not connection.facts.serving:
         return KeysState(passphrase=True, unlocked=False)
-    return _kept_for(connection, (await connection.link.ask(KeepKeys(entropy, seconds), KeysKept)).seconds)
+    return _kept_for(connection, (await connection.link.ask(KeepKeys(entropy, seconds))).seconds)
 
 
 async def read_keys_state(connection: CommandContext) -> KeysState:
@@ -156,12 +153,12 @@ def _kept_for(connection: CommandContext, seconds: int) -> KeysState:
 
 async def lock_node_keys(link: ControlClient) -> None:
     """Have the local node discard the unlocked keys."""
-    await link.ask(DropKeys(), Done)
+    await link.ask(DropKeys())
 
 
 async def ask_unlocked_seconds(link: ControlClient) -> int:
     """Return for how many more seconds the local node keeps the keys unlocked; 0 if they are locked."""
-    return (await link.ask(AreKeysKept(), KeysKept)).seconds
+    return (await link.ask(AreKeysKept())).seconds
 
 
 async def change_passphrase(
@@ -184,4 +181,4 @@ async def change_passphrase(
 
 async def _take_keys(link: ControlClient) -> bytes | None:
     """Return the owner's master secret from the local node; None if the node has no unlocked keys."""
-    return (await link.ask(TakeKeys(), KeysTaken)).entropy or None
+    return (await link.ask(TakeKeys())).entropy or None

@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.api.runtime import SystemEntropy
 from capsa.core.members.cards import ContactCard
-from capsa.core.messages import Message
+from capsa.core.messages import Message, Request
 from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError, UnknownKindError
 from capsa.net.dialler import race
@@ -30,9 +30,9 @@ def direct_addresses(card: ContactCard) -> list[str]:
     return list(dict.fromkeys(found))[:_TRIED_MAX]
 
 
-async def ask_as_guest(
-    guest: GuestIdentity, addresses: Sequence[str], request: Message, seconds: float
-) -> Message | None:
+async def ask_as_guest[R: Message](
+    guest: GuestIdentity, addresses: Sequence[str], request: Request[R], seconds: float
+) -> R | None:
     """Send a request to a network's members as a non-member, and return the first answer from any of the addresses.
 
     Returns None if all members refuse the request, or do not answer within `seconds`.
@@ -41,7 +41,7 @@ async def ask_as_guest(
         return None
     pool = Pool(make_transports(TlsFiles()), guest, _serve_nothing, entropy=SystemEntropy())
 
-    async def ask(address: str, lock: asyncio.Lock) -> Message:
+    async def ask(address: str, lock: asyncio.Lock) -> R:
         session = await pool.dial(address)
         return (await session.call(request, timeout=seconds)).body
 

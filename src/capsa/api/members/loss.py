@@ -29,7 +29,7 @@ from capsa.client.link import ControlClient
 from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.claims import BinHolders
-from capsa.core.control.copies import FindLastCopies, LastCopiesFound, Rescue, Rescued
+from capsa.core.control.copies import FindLastCopies, Rescue, Rescued
 from capsa.core.control.status import Holders
 from capsa.core.control.targets import TargetLine
 from capsa.core.copies.grades import Grade
@@ -216,7 +216,7 @@ async def find_last_copies(
 
     `owners` restricts the result to certain members.
     """
-    reply = await link.ask(FindLastCopies(tuple(sorted(nodes)), tuple(owners)), LastCopiesFound)
+    reply = await link.ask(FindLastCopies(tuple(sorted(nodes)), tuple(owners)))
     lines = (LastCopies(format_id(one.owner), one.name, one.size_bytes) for one in reply.owners)
     return tuple(sorted(lines, key=lambda line: (-line.size, line.name))), reply.whole
 
@@ -252,7 +252,7 @@ async def rescue(link: ControlClient, nodes: Collection[NodeId], progress: Calla
         reply = Rescued(0, more=True)
         try:
             while reply.more:
-                reply = await link.ask(Rescue(going, node, reply.after), Rescued)
+                reply = await link.ask(Rescue(going, node, reply.after))
                 progress(reply.size)
                 size += reply.size
         except CapsaError as error:

@@ -11,7 +11,6 @@ from capsa.api.home.connection import CommandContext
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.replication import ask_summary, cached_summary
 from capsa.client.needs.count import count_files
-from capsa.core.control.commands import Done
 from capsa.core.copies.grades import AcknowledgeCatalogs, LostCatalog, unacknowledged
 from capsa.errors import UnreachableError
 
@@ -40,7 +39,7 @@ async def acknowledge_lost_catalogs(connection: CommandContext) -> list[str]:
     Raises `UnreachableError` if none is known to be lost, but one is missing that an offline member may have.
     """
     if lost := await _find_unacknowledged(connection):
-        await connection.link.ask(AcknowledgeCatalogs(tuple(one.head for one in lost)), Done)
+        await connection.link.ask(AcknowledgeCatalogs(tuple(one.head for one in lost)))
     elif (await connection.contents()).awaited:
         raise UnreachableError(
             "Nothing was acknowledged: a member who is offline may have the missing catalog.",

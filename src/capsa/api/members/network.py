@@ -17,9 +17,9 @@ from capsa.api.members.roster import ask_last_stored, last_seen
 from capsa.api.members.rotation import newest_secret
 from capsa.api.members.standalone import note_invite
 from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment_if, peer_of
-from capsa.core.control.adjustments import ContactsDialled, DialContacts
+from capsa.core.control.adjustments import DialContacts
 from capsa.core.control.status import Balance as AskBalance
-from capsa.core.control.status import BalanceReply, ContactLine, Contacts, ContactsReply
+from capsa.core.control.status import ContactLine, Contacts
 from capsa.core.ids import format_id
 from capsa.core.keys import Ed25519Key
 from capsa.core.members import statements
@@ -32,7 +32,7 @@ from capsa.core.members.cards import (
     make_card,
     parse_card_or_invite,
 )
-from capsa.core.peers.absences import Absent, AbsentReply, check_absence
+from capsa.core.peers.absences import Absent, check_absence
 from capsa.core.peers.addresses import share_limit
 from capsa.core.signatures import decode_signed
 from capsa.core.snapshots.moments import parse_retention
@@ -52,7 +52,7 @@ async def ask_peers(connection: CommandContext) -> list[Peer]:
 
 async def ask_balance(connection: CommandContext) -> Balance:
     """Return how much this computer stores for each other member and the reverse, largest exchanges first."""
-    reply = await connection.link.ask(AskBalance(), BalanceReply)
+    reply = await connection.link.ask(AskBalance())
     lines, own = reply.owners, reply.own
     return Balance(
         sum(line.kept_for for line in lines),
@@ -68,7 +68,7 @@ async def ask_balance(connection: CommandContext) -> Balance:
 
 async def make_contact_card(connection: CommandContext) -> ContactCard:
     """Return the network's contact card, with the addresses that the local node currently knows."""
-    reply = await connection.link.ask(Contacts(), ContactsReply)
+    reply = await connection.link.ask(Contacts())
     # Public addresses come first, because a card that is shortened for printing keeps the first addresses.
     lines = reply.contacts[:CONTACTS_MAX]
     addresses = share_limit([sorted(line.addresses, key=is_private) for line in lines], _CARD_ADDRESSES_MAX)
@@ -90,7 +90,7 @@ async def use_card(connection: CommandContext, text: str) -> list[str]:
 async def dial_contacts(connection: CommandContext, contacts: Iterable[Contact]) -> list[str]:
     """Have the node dial and remember these nodes; return the names of the members that answered."""
     lines = tuple(ContactLine(one.node, one.owner, one.addresses) for one in contacts)
-    return list((await connection.link.ask(DialContacts(lines), ContactsDialled)).reached)
+    return list((await connection.link.ask(DialContacts(lines))).reached)
 
 
 async def make_invite(connection: CommandContext, seconds: int) -> tuple[Invitation, Reach]:
@@ -135,5 +135,5 @@ async def announce_absence(connection: CommandContext, until: str = "", *, back:
     if until and not back:
         now = connection.clock.now()
         at = check_absence(parse_retention(until, now)[0], now)
-    reply = await connection.link.ask(Absent(at), AbsentReply)
+    reply = await connection.link.ask(Absent(at))
     return Absence(moment_if(reply.until), reply.told)

@@ -6,7 +6,6 @@ from collections.abc import Collection
 
 from capsa.api.home.connection import CommandContext
 from capsa.client.link import ControlClient
-from capsa.core.control.commands import Done
 from capsa.core.gossip.quorum import CheckQuorum, OverrideQuorum
 from capsa.core.ids import NodeId
 from capsa.errors import IncompleteError, NoQuorumError
@@ -18,7 +17,7 @@ async def find_quorum_fault(link: ControlClient, *, without: Collection[NodeId] 
     `without` has hosts that are about to be revoked.
     """
     try:
-        await link.ask(CheckQuorum(tuple(sorted(without))), Done)
+        await link.ask(CheckQuorum(tuple(sorted(without))))
     except NoQuorumError as error:
         return error.message
     return ""
@@ -27,7 +26,7 @@ async def find_quorum_fault(link: ControlClient, *, without: Collection[NodeId] 
 async def override_majority(connection: CommandContext) -> str:
     """Let the unrevoked hosts form a quorum by themselves; return why reads still fail, or an empty text."""
     try:
-        await connection.link.ask(OverrideQuorum(), Done)
+        await connection.link.ask(OverrideQuorum())
         await connection.contents()
     except (NoQuorumError, IncompleteError) as error:
         return error.message

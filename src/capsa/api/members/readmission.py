@@ -14,11 +14,11 @@ from capsa.api.home.create import read_invite
 from capsa.api.members.guest import ask_as_guest, direct_addresses
 from capsa.api.members.network import dial_contacts, use_card
 from capsa.client.members import publish
-from capsa.core.control.catalog import MembersSynced, SyncWithMembers
+from capsa.core.control.catalog import SyncWithMembers
 from capsa.core.ids import OwnerId
 from capsa.core.members import statements
 from capsa.core.members.cards import Invite
-from capsa.core.messages import Admit, Admitted
+from capsa.core.messages import Admit
 from capsa.core.signatures import Signed, decode_signed, encode_signed
 from capsa.errors import UnreachableError
 from capsa.node.members.identity import GuestIdentity
@@ -45,7 +45,7 @@ async def join_again(connection: CommandContext, text: str) -> None:
             "Keep this data directory. Try again with a new invite, while the inviter's node accepts connections.",
         )
     # Gossip now, so that the members learn of this node even if it does not keep running.
-    await connection.link.ask(SyncWithMembers(), MembersSynced)
+    await connection.link.ask(SyncWithMembers())
 
 
 async def _is_in_own_roster(connection: CommandContext) -> bool:
@@ -58,7 +58,7 @@ async def _seek_admission(connection: CommandContext, invite: Invite) -> None:
     guest = GuestIdentity(connection.home.device(), invite.card, credentials)
     request = Admit(tuple(map(encode_signed, credentials)))
     answer = await ask_as_guest(guest, direct_addresses(invite.card), request, _ADMISSION_SECONDS)
-    if isinstance(answer, Admitted):
+    if answer is not None:
         await publish(connection.link, map(decode_signed, answer.statements))
 
 

@@ -19,7 +19,7 @@ from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.members.revoke import Revocation, revoke
 from capsa.api.members.roster import MemberDevice, ask_members
 from capsa.client.members import publish
-from capsa.core.control.catalog import MembersSynced, SyncWithMembers
+from capsa.core.control.catalog import SyncWithMembers
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import NodeId, format_id, parse_id
 from capsa.core.members.former import former_computers
@@ -63,7 +63,7 @@ class Replacement(Struct, frozen=True):
 
 async def list_replaceable(connection: CommandContext) -> list[Computer]:
     """Return the owner's other computers that are not replaced yet, including revoked ones, most files first."""
-    await connection.link.ask(SyncWithMembers(), MembersSynced)
+    await connection.link.ask(SyncWithMembers())
     roster, devices = await _own_devices(connection)
     if not (others := [node for node in devices if roster.successor_of(node) == node != connection.home.node]):
         return []
@@ -95,7 +95,7 @@ async def replace_computer(connection: CommandContext, name: str) -> Replacement
     member answers, and `RefusedError` if that computer still answers, or if another one replaces it.
     """
     link, home = connection.link, connection.home
-    heard = await link.ask(SyncWithMembers(), MembersSynced)
+    heard = await link.ask(SyncWithMembers())
     lost = await find_replaced(connection, name)
     old, roster = NodeId(parse_id(lost.node)), await connection.roster()
     if lost.state == "alive":
@@ -180,7 +180,7 @@ def _revocation_in_former_network(lost: MemberDevice, owner: str) -> Revocation:
 
 async def _newest_roster(connection: CommandContext) -> Roster:
     """Exchange updates with all online members, and return the resulting membership list."""
-    await connection.link.ask(SyncWithMembers(), MembersSynced)
+    await connection.link.ask(SyncWithMembers())
     return await connection.roster()
 
 

@@ -20,7 +20,7 @@ from capsa.api.members.roster import Member, MemberDevice, device_of, find_subje
 from capsa.api.members.rotation import Rotation, rotate
 from capsa.api.results import Loss
 from capsa.client.members import publish, read_roster, read_statements
-from capsa.core.catalog.chains import ChainReply, TellChain
+from capsa.core.catalog.chains import TellChain
 from capsa.core.control.members import PUBLISHED_MAX
 from capsa.core.ids import NodeId, OwnerId, format_id, parse_id
 from capsa.core.members.member_list import MemberEntry, list_members
@@ -292,7 +292,7 @@ async def _find_chain(connection: CommandContext, roster: Roster, word: str) -> 
         if is_id_prefix(word, node)
         if any((one.signer, one.body.name) == (connection.home.owner, CHAIN_NAME) for one in certificates)
     ]
-    own = (await connection.link.ask(TellChain(), ChainReply)).device if found else None
+    own = (await connection.link.ask(TellChain())).device if found else None
     others = [Named(node, "", connection.home.owner) for node in found if node != own]
     check_one_computer(word, others)
     return others[0].id if others else None

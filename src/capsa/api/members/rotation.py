@@ -18,7 +18,6 @@ from capsa.core.members.secrets import (
     SECRET_SIZE,
     ChangeSecret,
     SecretChange,
-    SecretChanged,
     SecretOrder,
     change_secret,
     commit,
@@ -47,7 +46,7 @@ class Rotation(Struct, frozen=True):
 
 async def newest_secret(connection: CommandContext) -> bytes:
     """Return the newest network secret that the local node knows, for use in contact cards."""
-    return (await connection.link.ask(ChangeSecret(), SecretChanged)).secret
+    return (await connection.link.ask(ChangeSecret())).secret
 
 
 async def rotate(connection: CommandContext, *, finish: bool = False) -> Rotation:
@@ -75,12 +74,12 @@ async def rotate(connection: CommandContext, *, finish: bool = False) -> Rotatio
         change = SecretChange(number, commitment, commitment, now, final=True)
         secret = b""
     else:
-        before = (await link.ask(ChangeSecret(), SecretChanged)).secret
+        before = (await link.ask(ChangeSecret())).secret
         secret = connection.entropy.take(SECRET_SIZE)
         after = newest_revocations(roster, connection.home.owner)[:AFTER_MAX]
         change = SecretChange(number + 1, commit(network, secret), commit(network, before), now, after)
     signed = change_secret(connection.keys.signing, network, change)
-    reply = await link.ask(ChangeSecret(encode_signed(signed), secret), SecretChanged)
+    reply = await link.ask(ChangeSecret(encode_signed(signed), secret))
     return Rotation(change.number, reply.taken, (), finish)
 
 

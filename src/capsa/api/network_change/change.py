@@ -21,8 +21,8 @@ from capsa.api.targets.tasks import update_targets
 from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.count import count_files
 from capsa.client.scan.jobs import Progress, ignore_progress
-from capsa.core.control.catalog import MembersSynced, SyncWithMembers
-from capsa.core.control.commands import KeepKeys, KeysKept
+from capsa.core.control.catalog import SyncWithMembers
+from capsa.core.control.commands import KeepKeys
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.roster import Roster
 from capsa.errors import CapsaError, ChangedError, HomeInUseError, LockedError, from_os_error
@@ -111,12 +111,12 @@ async def _unlock_again(change: PreparedChange) -> None:
     """Have the restarted node keep the keys for the rest of their unlocked time, so that scheduled backups go on."""
     if change.unlocked_secret and (seconds := int(change.unlocked_until - SystemClock().now())) > 0:
         async with connect_running_node(change.root) as connection:
-            await connection.link.ask(KeepKeys(change.unlocked_secret, seconds), KeysKept)
+            await connection.link.ask(KeepKeys(change.unlocked_secret, seconds))
 
 
 async def finish_change(connection: CommandContext, progress: Progress = ignore_progress) -> list[TargetUpdate]:
     """After a change of networks, tell the members about this computer, and update the targets that are connected."""
-    await connection.link.ask(SyncWithMembers(), MembersSynced)
+    await connection.link.ask(SyncWithMembers())
     updates = await update_targets(connection, progress=progress)
     # Without a count, the health status cannot be green while the keys are locked.
     with suppress_and_log(CapsaError, reason="The health status asks for the count if it is missing."):

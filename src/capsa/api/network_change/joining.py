@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final, Protocol
 
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.create import addresses_of
@@ -23,7 +23,7 @@ from capsa.core.members.cards import Invite
 from capsa.core.members.former import NetworkIdentity, former_computers
 from capsa.core.members.revocation import time_after
 from capsa.core.members.roster import Roster
-from capsa.core.messages import Admit, Admitted, Message, Sync
+from capsa.core.messages import Admit, Message, Request, Sync
 from capsa.core.signatures import encode_signed
 from capsa.errors import RefusedError, UnreachableError
 from capsa.node.members.identity import GuestIdentity
@@ -33,8 +33,13 @@ _ROUNDS_MAX: Final = 64
 """The most gossip exchanges in which the members are learnt. One is enough for a network of some hundred members."""
 _NOTHING_CHANGED: Final = "Nothing has changed on this computer."
 
-AskMember: TypeAlias = Callable[[GuestIdentity, Sequence[str], Message, float], Awaitable[Message | None]]
-"""A function that sends one request to a member, like `ask_as_guest`."""
+
+class AskMember(Protocol):
+    """Sends a request to a network's members as a guest, like `ask_as_guest`."""
+
+    async def __call__[R: Message](
+        self, guest: GuestIdentity, addresses: Sequence[str], request: Request[R], seconds: float, /
+    ) -> R | None: ...
 
 
 async def check_can_join(connection: CommandContext, invite: Invite) -> None:
@@ -82,7 +87,7 @@ async def seek_admission(
     founding, signed_request = encode_signed(card.founding_statement), tuple(map(encode_signed, request))
     answer = await ask(GuestIdentity(device, card, request), addresses, Admit(signed_request), _ANSWER_SECONDS)
     gossip = Gossip(founding, Roster.evaluate)
-    gossip.absorb(Sync(statements=(*signed_request, *(answer.statements if isinstance(answer, Admitted) else ()))))
+    gossip.absorb(Sync(statements=(*signed_request, *(answer.statements if answer is not None else ()))))
     if gossip.roster.owner_of(device.node) != keys.owner:
         # A member ends the connection without giving a reason.
         raise RefusedError(
@@ -113,9 +118,9 @@ def _withdraw_admission(roster: Roster, keys: OwnerKeys, node: NodeId, now: int)
     return encode_signed(statements.revoke(keys.signing, roster.network, subject=node, created=created, keeps=()))
 
 
-async def _learn_members(gossip: Gossip[Roster], ask: Callable[[Sync], Awaitable[Message | None]]) -> None:
+async def _learn_members(gossip: Gossip[Roster], ask: Callable[[Sync], Awaitable[Sync | None]]) -> None:
     for _ in range(_ROUNDS_MAX):
-        if not isinstance(answer := await ask(gossip.offer()), Sync):
+        if (answer := await ask(gossip.offer())) is None:
             raise UnreachableError(
                 f"The connection to the network was lost. {_NOTHING_CHANGED}", "Try again with the same invite."
             )

@@ -80,7 +80,7 @@ def ignore_prefetch(folder: Path, everything: bool) -> None:
 
 async def ask_presence(connection: CommandContext) -> Presence:
     """Return which nodes are online."""
-    return await connection.link.ask(ListOnlineNodes(), Presence)
+    return await connection.link.ask(ListOnlineNodes())
 
 
 class HolderVisits:

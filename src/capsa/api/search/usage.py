@@ -19,7 +19,7 @@ from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.search.index import NameIndex
 from capsa.core.catalog.scan import PathRange
-from capsa.core.control.claims import BinShares, DescribeBin
+from capsa.core.control.claims import DescribeBin
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
 from capsa.core.hash_set import HashSet
@@ -120,7 +120,7 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
         bin_days=status.shortest_bin or None,
         targets={line.name: line.size for line in await ask_targets(connection)},
     )
-    shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
+    shares = (await connection.link.ask(DescribeBin())).owners
     for share in shares:
         if share.owner == connection.home.owner:
             found = replace(found, removed=share.size, removed_until=moment(share.until))

@@ -17,8 +17,8 @@ from capsa.api.results import Balance
 from capsa.api.space.survey import SpaceSurvey, SurveyedFolder
 from capsa.api.targets.listing import ask_targets
 from capsa.client.files.blocks import unless_unreadable
-from capsa.core.control.claims import BIN_DAYS, BinShares, DescribeBin
-from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
+from capsa.core.control.claims import BIN_DAYS, DescribeBin
+from capsa.core.control.target_bins import DescribeTargetBin
 from capsa.core.control.targets import TargetLine
 from capsa.core.health.space import Place, PlaceKind, Ranking, SpaceUse, Use, is_out_of_space, rank
 from capsa.core.store.free_space import Margin
@@ -63,7 +63,7 @@ def _is_disk_tight(connection: CommandContext) -> bool:
 async def _find_uses(connection: CommandContext) -> list[SpaceUse]:
     """Return all that takes space, except for the bins of targets."""
     balance = await ask_balance(connection)
-    shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
+    shares = (await connection.link.ask(DescribeBin())).owners
     binned = sum(share.size for share in shares)
     here = max(0, balance.here - sum(share.size for share in shares if share.owner == connection.home.owner))
     uses = [SpaceUse(Use.BIN, binned, local_size=binned), *_uses_of_members(balance)]
@@ -101,6 +101,6 @@ async def _measure_bins(connection: CommandContext, targets: Sequence[TargetLine
     uses = []
     for line in targets:
         with suppress_and_log(CapsaError, reason="The report omits the bin of a target that cannot be read."):
-            found = await connection.link.ask(DescribeTargetBin(line.id), TargetBin)
+            found = await connection.link.ask(DescribeTargetBin(line.id))
             uses.append(SpaceUse(Use.TARGET_BIN, found.size, line.name))
     return uses

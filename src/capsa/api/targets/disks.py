@@ -11,7 +11,6 @@ from typing import Final
 from capsa.advice import at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.targets.listing import ask_targets
-from capsa.core.control.commands import Done
 from capsa.core.control.targets import AcknowledgeCorrections, SeenCorrections, TargetAddress, TargetLine
 from capsa.core.health.fat32 import warn_of_fat32
 from capsa.core.health.parity import check_corrections
@@ -53,5 +52,5 @@ async def acknowledge_bad_sectors(connection: CommandContext) -> list[str]:
     """End the warnings about the bad sectors and other damage so far, and return the names of their targets."""
     if lines := [line for line in await ask_targets(connection) if check_corrections([line])]:
         counts = tuple(SeenCorrections(line.id, line.parity.corrected, line.observed.damage) for line in lines)
-        await connection.link.ask(AcknowledgeCorrections(counts), Done)
+        await connection.link.ask(AcknowledgeCorrections(counts))
     return [line.name for line in lines]

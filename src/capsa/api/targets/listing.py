@@ -13,7 +13,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import OtherTarget, moment_if
 from capsa.client.copies.replication import cached_summary
-from capsa.core.control.targets import Condition, ListTargets, TargetLine, Targets
+from capsa.core.control.targets import Condition, ListTargets, TargetLine
 from capsa.core.copies.grades import GradeSummary, TargetCoverage
 from capsa.core.health.parity import advise_on_missing_parity, warn_of_corrections
 from capsa.core.health.targets import OVERDUE_DAYS, check_overdue, describe_target, find_places, is_overdue, protecting
@@ -106,7 +106,7 @@ class Target(Struct, frozen=True):
 
 async def ask_targets(connection: CommandContext, *, look: bool = False) -> tuple[TargetLine, ...]:
     """Return what the node knows of the targets."""
-    return (await connection.link.ask(ListTargets(look), Targets)).lines
+    return (await connection.link.ask(ListTargets(look))).lines
 
 
 async def ask_coverage(connection: CommandContext) -> TargetCoverage:

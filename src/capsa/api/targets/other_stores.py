@@ -17,7 +17,7 @@ from capsa.api.targets.tasks import run_task
 from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.bucket.objects import OBJECTS
-from capsa.core.control.claims import BlockLocations, LocateBlocks
+from capsa.core.control.claims import LocateBlocks
 from capsa.core.control.targets import TargetAddress, Task
 from capsa.core.ids import BlockId
 from capsa.core.members.cards import ContactCard
@@ -79,7 +79,7 @@ async def _count_missing_roots(connection: CommandContext) -> tuple[int, str]:
 
     async def count() -> None:
         nonlocal missing
-        missing += len(batch) - len((await connection.link.ask(LocateBlocks(tuple(batch)), BlockLocations)).here)
+        missing += len(batch) - len((await connection.link.ask(LocateBlocks(tuple(batch)))).here)
         batch.clear()
 
     failure = ""

@@ -18,7 +18,7 @@ from capsa.api.targets.addresses import advise_on_missing_folder, advise_on_refu
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import note_shared_disk, run_task
 from capsa.client.scan.jobs import Progress, ignore_progress
-from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress, Task
+from capsa.core.control.targets import AddTarget, TargetAddress, Task
 from capsa.core.health.parity import check_corrections
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.cards import ContactCard, make_card
@@ -69,7 +69,7 @@ class TargetSource:
         if line is None or not self.address.kind.is_path:
             shares_disk = await is_on_same_disk(self.address, connection.home.root)
             request = AddTarget(self.address, state_key(connection.keys), shares_disk=shares_disk)
-            line = (await connection.link.ask(request, TargetAdded)).line
+            line = (await connection.link.ask(request)).line
             line = await note_shared_disk(connection, line, connection.home.root)
         # A temporary node now makes many small queries of its local indexes. It reads the target in other threads.
         with connection.workers.running_inline(Lane.READ):

@@ -22,8 +22,7 @@ from capsa.client.needs.walk import Need, NeededData
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import make_release
-from capsa.core.control.commands import Done
-from capsa.core.control.targets import HeldBack, ListHeldBack, ReleaseOnTarget
+from capsa.core.control.targets import ListHeldBack, ReleaseOnTarget
 from capsa.core.ids import ClaimId, NetworkId
 from capsa.core.messages import LIST_MAX
 from capsa.core.signatures import decode_signed, sign_again
@@ -40,7 +39,7 @@ async def offer_releases(connection: CommandContext, target: str, *, drop_remove
     claims = sorted_claims.unneeded | (sorted_claims.of_removed_files if drop_removed else set())
     for some in batched(sorted(claims), LIST_MAX):
         note = make_release(owner.keys.signing, owner.network, some)
-        await connection.link.ask(ReleaseOnTarget(target, note.signed), Done)
+        await connection.link.ask(ReleaseOnTarget(target, note.signed))
 
 
 async def find_last_backups(connection: CommandContext, target: str) -> list[str]:
@@ -62,7 +61,7 @@ class _SortedClaims(Struct):
 async def _sort_held_back(connection: CommandContext, target: str) -> _SortedClaims:
     released, catalogs, after = set[ClaimId](), set[tuple[bytes, ...]](), b""
     while True:
-        held = await connection.link.ask(ListHeldBack(target, after), HeldBack)
+        held = await connection.link.ask(ListHeldBack(target, after))
         released.update(map(ClaimId, held.claims))
         catalogs.update(tuple(_for_this_network(connection, head) for head in heads) for heads in held.catalogs)
         if not (after := held.last):

@@ -30,7 +30,6 @@ from capsa.client.copies.targets import finish_task
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import (
     AddTarget,
-    TargetAdded,
     TargetAddress,
     TargetLine,
     TargetWork,
@@ -123,7 +122,7 @@ async def add_target(
         address, state_key(connection.keys), name.strip(), bin_days or 0, shares_disk, source is None, parity
     )
     try:
-        added = await connection.link.ask(request, TargetAdded)
+        added = await connection.link.ask(request)
     except CapsaError as error:
         if is_missing_folder(error):
             raise _refuse_missing_folder(os.fspath(place), address, lines) from None
@@ -325,7 +324,7 @@ async def _is_newly_on_same_disk(line: TargetLine, path: Path) -> bool:
 
 async def _record_shared_disk(connection: CommandContext, line: TargetLine) -> TargetLine:
     request = AddTarget(line.address, state_key(connection.keys), shares_disk=True)
-    return (await connection.link.ask(request, TargetAdded)).line
+    return (await connection.link.ask(request)).line
 
 
 async def remove_target(

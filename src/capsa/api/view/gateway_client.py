@@ -32,7 +32,7 @@ from capsa.client.encode.intake import IntakeBuffers
 from capsa.client.publications.reader import SIGN
 from capsa.core.access import SHARED_ID_PREFIX, AccessKey
 from capsa.core.catalog.labels import CorsRule
-from capsa.core.control.status import DescribeStanding, Standing
+from capsa.core.control.status import DescribeStanding
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.files.safe_saves import SafeSaves
 from capsa.core.health.readiness import EXPELLED, Unreadiness, find_unreadiness
@@ -72,7 +72,7 @@ class GatewayClient(AsyncClient):
     async def is_ready(self) -> bool:
         """Whether a load balancer should send requests to this host. The log says why not."""
         is_locked = has_catalog = False
-        standing = await self._open.link.ask(DescribeStanding(), Standing)
+        standing = await self._open.link.ask(DescribeStanding())
         if find_unreadiness(standing, is_locked=False, has_catalog=True) is None:
             try:
                 async with asyncio.timeout(_READINESS_SECONDS):
@@ -140,7 +140,7 @@ class GatewayClient(AsyncClient):
 
     async def check_is_member(self) -> None:
         """Raise `UnreachableError` if this host was revoked or has left. A host that has just started asks first."""
-        if (await self._open.link.ask(DescribeStanding(wait=True, brief=True), Standing)).is_expelled:
+        if (await self._open.link.ask(DescribeStanding(wait=True, brief=True))).is_expelled:
             raise UnreachableError(EXPELLED, "Use another host.")
 
     def _guard(self, key: AccessKey) -> Guard:

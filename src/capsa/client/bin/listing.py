@@ -17,7 +17,7 @@ from capsa.client.files.blocks import block_ids
 from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import PathView
-from capsa.core.control.claims import BlockLocations, LocateBlocks
+from capsa.core.control.claims import LocateBlocks
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
@@ -225,7 +225,7 @@ async def _count_blocks(link: ControlClient, blocks: Sequence[BlockId]) -> Block
 
 async def ask_blocks(link: ControlClient, blocks: Sequence[BlockId]) -> list[BlockCounts]:
     """Ask for each of up to `LIST_MAX` blocks whether the local node, its bin or another node has the block."""
-    reply = await link.ask(LocateBlocks(tuple(blocks)), BlockLocations)
+    reply = await link.ask(LocateBlocks(tuple(blocks)))
     here, elsewhere = set(reply.here), set(reply.elsewhere)
     since = dict(zip(reply.binned, reply.since, strict=False))
     names = frozenset(line.name for line in reply.silent_nodes)

@@ -314,7 +314,7 @@ class BinRestorer:
 
         `restoring` has, for each block, the version to which it belongs.
         """
-        reply = await self._link.ask(RestoreBlocks(claim, tuple(info.block for info in infos)), BlocksRestored)
+        reply = await self._link.ask(RestoreBlocks(claim, tuple(info.block for info in infos)))
         lost, fetched = set(reply.lost), set(reply.fetched)
         for index, (info, one, size) in enumerate(zip(infos, restoring, reply.sizes, strict=True)):
             if not size:

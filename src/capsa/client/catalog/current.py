@@ -24,8 +24,8 @@ from capsa.core.catalog.branches import count_missing_entries
 from capsa.core.catalog.gaps import Gap, incomplete, matters, prune, refuse_read
 from capsa.core.catalog.heads import Head, newest, open_root
 from capsa.core.catalog.pages import Inner, Page, PageRef
-from capsa.core.control.catalog import DescribeDevice, DeviceReport, MissingHead
-from capsa.core.control.commands import Heads, HeadsReply
+from capsa.core.control.catalog import DescribeDevice, MissingHead
+from capsa.core.control.commands import Heads
 from capsa.core.copies.grades import FileCount, LostCatalog
 from capsa.core.gossip.quorum import advise_on_eventual_consistency
 from capsa.core.ids import BlockId, NetworkId, NodeId
@@ -215,7 +215,7 @@ class CurrentContents(CatalogView):
         return self
 
     async def tolerate_gap(self, device: NodeId, *, lost: bool) -> bool:
-        reply = await self._link.ask(DescribeDevice(device), DeviceReport)
+        reply = await self._link.ask(DescribeDevice(device))
         if not reply.own and not reply.revoked:
             self._note(Gap(device, reply.name))
         if not reply.own and not lost:
@@ -259,14 +259,14 @@ class CurrentContents(CatalogView):
         """
         if self.owner.device not in self.newest or len(self.newest) == 1:
             return False
-        return (await self._link.ask(DescribeDevice(self.owner.device), DeviceReport)).newest_merged
+        return (await self._link.ask(DescribeDevice(self.owner.device))).newest_merged
 
     async def _fall_back(self, head: Head, left: PageRef | None, missing: dict[BlockId, bool]) -> None:
         """Add a device's earlier catalog trees to the view, because its newest tree lacks pages.
 
         `left` is the readable rest of the newest tree. Earlier trees are added until one is complete or already merged.
         """
-        reply = await self._link.ask(DescribeDevice(head.device), DeviceReport)
+        reply = await self._link.ask(DescribeDevice(head.device))
         if reply.own:
             # A member who was offline has brought an old head of a chain that this computer has left.
             if reply.newest_merged:
@@ -401,7 +401,7 @@ async def ask_heads(link: ControlClient, last: bytes = b"", *, may_be_stale: boo
     """
     heads: list[bytes] = []
     while True:
-        reply = await link.ask(Heads(last, may_be_stale), HeadsReply)
+        reply = await link.ask(Heads(last, may_be_stale))
         heads += reply.heads
         link.gaps.note_heads(reply)
         if not reply.last:
@@ -421,7 +421,7 @@ async def find_missing_roots(link: ControlClient, network: NetworkId, home: Node
     devices = {head.root_id: head.device for head in heads if head.root_id is not None and head.device != home}
     for some in batched(list(devices), LIST_MAX):
         for root in (await link.gather_blocks(some)).missing:
-            reply = await link.ask(DescribeDevice(device := devices[BlockId(root)]), DeviceReport)
+            reply = await link.ask(DescribeDevice(device := devices[BlockId(root)]))
             if not reply.own and not reply.revoked:
                 link.gaps.note(Gap(device, reply.name))
 

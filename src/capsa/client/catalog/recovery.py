@@ -14,12 +14,11 @@ from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.control.catalog import (
     FetchRemoteHeads,
-    MembersSynced,
     RemoteHeads,
     SyncWithMembers,
 )
 from capsa.core.ids import BlockId, NetworkId, NodeId, OwnerId
-from capsa.core.messages import LIST_MAX, Message
+from capsa.core.messages import LIST_MAX, Request
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 ANSWERS_WANTED: Final = 3
@@ -66,10 +65,10 @@ async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | N
     because its next commit would be built on that head. `pages` is an optional cache that keeps the pages that were
     read.
     """
-    heard = await link.ask(SyncWithMembers(), MembersSynced)
+    heard = await link.ask(SyncWithMembers())
     lines, last = list(heard.heads), heard.last
     while last:
-        more = await link.ask(SyncWithMembers(last), MembersSynced)
+        more = await link.ask(SyncWithMembers(last))
         lines, last = lines + list(more.heads), more.last
     pages = pages or CatalogPageCache()
     heads = [Head.parse(line.newest, owner.network) for line in lines]
@@ -116,7 +115,7 @@ async def _count_paths(contents: CurrentContents) -> int:
 
 
 async def ask_remote_heads(
-    link: ControlClient, network: NetworkId, question: Callable[[bytes], Message] = FetchRemoteHeads
+    link: ControlClient, network: NetworkId, question: Callable[[bytes], Request[RemoteHeads]] = FetchRemoteHeads
 ) -> tuple[RemoteHeads, list[Head]]:
     """Ask the other nodes for the owner's catalog heads, as a new computer would.
 
@@ -124,9 +123,9 @@ async def ask_remote_heads(
 
     The reply says who answered. `question` builds the request for the heads after a given device id.
     """
-    reply = first = await link.ask(question(b""), RemoteHeads)
+    reply = first = await link.ask(question(b""))
     heads = list(reply.heads)
     while reply.last:
-        reply = await link.ask(question(reply.last), RemoteHeads)
+        reply = await link.ask(question(reply.last))
         heads += reply.heads
     return first, [Head.parse(signed, network) for signed in heads]

@@ -14,7 +14,7 @@ from capsa.client.files.blocks import blocks_of
 from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import PART_BLOCKS_MAX
-from capsa.core.control.claims import BlocksRestored, RestoreBlocks
+from capsa.core.control.claims import RestoreBlocks
 from capsa.core.files.pages import Shape
 from capsa.core.ids import BlockId, ClaimId
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
@@ -82,7 +82,7 @@ class Claimer:
         """
 
         async def fetch(block: BlockId) -> memoryview:
-            taken = await self._link.ask(RestoreBlocks(claim.id, (block,)), BlocksRestored)
+            taken = await self._link.ask(RestoreBlocks(claim.id, (block,)))
             if not taken.sizes[0]:
                 raise NotFoundError("A block of this version is lost, or no node that answers has it.")
             return await self._link.fetch(block)

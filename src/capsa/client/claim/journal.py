@@ -21,7 +21,7 @@ from capsa.client.scan.sources import Fingerprint
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import counted_claims, page_claim
-from capsa.core.control.commands import Done, ForgetFiles, ForgetPuts, OpenPuts, PutsOpened, Recall, Recalled, Remember
+from capsa.core.control.commands import ForgetFiles, ForgetPuts, OpenPuts, Recall, Remember
 from capsa.core.files.names import folders_of
 from capsa.core.files.private import SECRET_SIZE, open_secret, seal_secret
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
@@ -104,13 +104,13 @@ class Journal:
         names = tuple(self._put_name(job.path, private) for job in jobs)
         once = tuple(name for name, job in zip(names, jobs, strict=True) if not job.repeatable)
         if once:
-            await self._link.ask(ForgetPuts(once), Done)
+            await self._link.ask(ForgetPuts(once))
         claims = tuple(
             islice(counted_claims(self._new_claim()), len(jobs)) if counted else (self._new_claim() for _ in jobs)
         )
         claims = tuple(map(page_claim, claims)) if as_pages else claims
         drawn = [seal_secret(self._keys, claim, self._entropy.take(SECRET_SIZE)) for claim in claims if private]
-        kept = await self._link.ask(OpenPuts(names, claims, tuple(drawn)), PutsOpened)
+        kept = await self._link.ask(OpenPuts(names, claims, tuple(drawn)))
         if not private:
             return [OpenPut(job, claim, self._keys.convergence) for job, claim in zip(jobs, claims, strict=True)]
         if len(kept.secrets) != len(jobs):
@@ -129,7 +129,7 @@ class Journal:
         """
         names = tuple(self._return_name(path, claim) for path, claim in returning)
         claims = [self._new_claim() for _ in returning]
-        await self._link.ask(OpenPuts(names, tuple(claims)), PutsOpened)
+        await self._link.ask(OpenPuts(names, tuple(claims)))
         return claims
 
     async def note_open(self, claims: Sequence[ClaimId]) -> None:
@@ -137,7 +137,7 @@ class Journal:
 
         These puts cannot be resumed, and do not affect other puts of the same paths.
         """
-        await self._link.ask(OpenPuts(tuple(map(self._hash, claims)), tuple(claims)), PutsOpened)
+        await self._link.ask(OpenPuts(tuple(map(self._hash, claims)), tuple(claims)))
 
     async def note_parts(self, claim: ClaimId) -> None:
         """Record the claim under which the parts of a multipart upload wait, like `note_open`.
@@ -145,7 +145,7 @@ class Journal:
         They may wait for days, and become a file under another claim, so the health status ignores them. The node
         recognises such a put by its name.
         """
-        await self._link.ask(OpenPuts((claim + claim,), (claim,)), PutsOpened)
+        await self._link.ask(OpenPuts((claim + claim,), (claim,)))
 
     def _new_claim(self) -> ClaimId:
         return ClaimId(self._entropy.take(CLAIM_ID_SIZE))
@@ -203,7 +203,7 @@ class Journal:
         """
         folders = {folder for one in origins for folder in folders_of(one.path)}
         for some in batched(sorted(folders), LIST_MAX):
-            await self._link.ask(ForgetFiles(tuple(map(self._folder_name, some))), Done)
+            await self._link.ask(ForgetFiles(tuple(map(self._folder_name, some))))
         await self._remember(origins, self._restored_line)
 
     async def note_origins(self, origins: Sequence[Origin]) -> None:
@@ -242,7 +242,7 @@ class Journal:
 
     async def recall_folder(self, path: str, mark: bytes) -> bool:
         """Whether a folder's cached scan, identified by the tag `mark`, is the one that the journal last recorded."""
-        recalled = await self._link.ask(Recall((self._folder_name(path),), (self._hash(mark),)), Recalled)
+        recalled = await self._link.ask(Recall((self._folder_name(path),), (self._hash(mark),)))
         return bool(recalled.indexes)
 
     async def remember_folder(self, path: str, mark: bytes) -> None:
@@ -250,14 +250,14 @@ class Journal:
 
         `mark` is an opaque tag of the scan. Its hash replaces the previous value.
         """
-        await self._link.ask(Remember((self._folder_name(path),), (self._hash(mark),)), Done)
+        await self._link.ask(Remember((self._folder_name(path),), (self._hash(mark),)))
 
     def _folder_name(self, path: str) -> bytes:
         return self._hash(path.encode() + _FOLDER_MARK)
 
     async def knows_no_files(self) -> bool:
         """Whether the journal certainly has no record of any file."""
-        return (await self._link.ask(Recall((), ()), Recalled)).is_empty
+        return (await self._link.ask(Recall((), ()))).is_empty
 
     async def forget_origins(self, origins: Sequence[Origin]) -> None:
         """Delete the journal's records that files were read from, or restored to, the given locations on disk."""
@@ -271,27 +271,27 @@ class Journal:
         marks = b"", _ORIGIN_MARK, _ANNOUNCED_MARK, _PRIVATE_MARK
         names = [self._hash(path.encode() + mark) for path in paths for mark in marks]
         for some in batched(names, LIST_MAX):
-            await self._link.ask(ForgetFiles(tuple(some)), Done)
+            await self._link.ask(ForgetFiles(tuple(some)))
 
     async def _recall[Fact: (SeenFile, VersionEntry, Origin)](
         self, facts: Sequence[Fact], line_of: Callable[[Fact], _Line]
     ) -> list[Fact]:
         if not facts:
             return []
-        recalled = await self._link.ask(Recall(*zip(*map(line_of, facts), strict=True)), Recalled)
+        recalled = await self._link.ask(Recall(*zip(*map(line_of, facts), strict=True)))
         return [facts[index] for index in recalled.indexes if index < len(facts)]
 
     async def _remember[Fact: (SeenFile, VersionEntry, Origin)](
         self, facts: Sequence[Fact], line_of: Callable[[Fact], _Line]
     ) -> None:
         if facts:
-            await self._link.ask(Remember(*zip(*map(line_of, facts), strict=True)), Done)
+            await self._link.ask(Remember(*zip(*map(line_of, facts), strict=True)))
 
     async def _forget[Fact: (SeenFile, VersionEntry, Origin)](
         self, facts: Sequence[Fact], line_of: Callable[[Fact], _Line]
     ) -> None:
         if facts:
-            await self._link.ask(ForgetFiles(tuple(name for name, _ in map(line_of, facts))), Done)
+            await self._link.ask(ForgetFiles(tuple(name for name, _ in map(line_of, facts))))
 
     def _seen_line(self, seen: SeenFile) -> _Line:
         key, found = seen.path.encode(), seen.fingerprint

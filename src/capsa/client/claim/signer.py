@@ -20,13 +20,9 @@ from capsa.core.control.commands import (
     Commit,
     CommitBlocks,
     Committed,
-    Done,
     EndClaims,
-    Kept,
-    PutsStale,
     Route,
     Stage,
-    Staged,
     StalePuts,
     StoreBlocks,
 )
@@ -106,7 +102,7 @@ class Signer:
         wanting = [claim for claim in claims if claim.copies]
         blocks = {block: size for claim in wanting for block, size in claim.unsigned}
         for some in batched(blocks, LIST_MAX) if len(blocks) > 1 or sum(blocks.values()) > INLINE_SIZE_MAX else ():
-            request = partial(self._link.ask, Stage(wanting[0].id, wanting[0].copies, tuple(some)), Staged)
+            request = partial(self._link.ask, Stage(wanting[0].id, wanting[0].copies, tuple(some)))
             if not (await self._link.outages.repeat(request, lambda reply: not reply.complete)).complete:
                 return False
         return True
@@ -135,7 +131,7 @@ class Signer:
             ids = list(part.sizes)
 
             async def request() -> BlocksCommitted:
-                reply = await self._link.ask(CommitBlocks(part.signed), BlocksCommitted, [data[one] for one in ids])
+                reply = await self._link.ask(CommitBlocks(part.signed), [data[one] for one in ids])
                 new.update(ids[index] for index in reply.new)
                 return reply
 
@@ -155,7 +151,7 @@ class Signer:
         def lacks_holder(reply: Committed) -> bool:
             return wait and _lacks_holder(items, reply.durable)
 
-        request = partial(self._link.ask, Commit(part.signed, wait), Committed)
+        request = partial(self._link.ask, Commit(part.signed, wait))
         return (await self._link.outages.repeat(request, lacks_holder)).durable
 
     def committing(self, *, wait: bool = True) -> PartBuilder:
@@ -173,7 +169,7 @@ class Signer:
 
         async def adopt(number: int, items: Sequence[ClaimItem], elsewhere: Sequence[int]) -> Sequence[int]:
             part = make_part(self._key, self._network, self._home, number, items)
-            return (await self._link.ask(Adopt(part.signed, tuple(elsewhere), listed=listed), Committed)).durable
+            return (await self._link.ask(Adopt(part.signed, tuple(elsewhere), listed=listed))).durable
 
         return PartBuilder(adopt)
 
@@ -186,8 +182,8 @@ class Signer:
         with suppress_and_log(CapsaError, reason="The abandoned blocks only take disk space until they expire."):
             for some in batched(claims, RELEASE_CLAIMS_MAX):
                 asked = StalePuts(tuple(some))
-                if ended := [ClaimId(claim) for claim in (await self._link.ask(asked, PutsStale)).claims]:
-                    await self._link.ask(EndClaims(make_release(self._key, self._network, ended).signed), Done)
+                if ended := [ClaimId(claim) for claim in (await self._link.ask(asked)).claims]:
+                    await self._link.ask(EndClaims(make_release(self._key, self._network, ended).signed))
 
 
 class PartBuilder:
@@ -268,7 +264,7 @@ async def store_small_blocks(
     new: set[BlockId] = set()
     for batch in in_messages(blocks, LIST_MAX):
         ids, sizes, payload = pack(batch)
-        kept = await link.ask(StoreBlocks(claim, copies, ids, sizes, spread, record, route), Kept, payload)
+        kept = await link.ask(StoreBlocks(claim, copies, ids, sizes, spread, record, route), payload)
         new.update(ids[index] for index in kept.new)
     return new
 

@@ -13,7 +13,7 @@ from capsa.advice import Hint, at_terminal
 from capsa.client.claim.signer import OpenClaim
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
-from capsa.core.control.target_writes import HeldOnTarget, HoldOnTarget
+from capsa.core.control.target_writes import HoldOnTarget
 from capsa.core.messages import LIST_MAX
 from capsa.errors import UnreachableError
 
@@ -69,6 +69,6 @@ async def update_target(link: ControlClient, path: str) -> None:
 
 
 async def _ask(link: ControlClient, path: str, request: HoldOnTarget) -> None:
-    held = await link.ask(request, HeldOnTarget)
+    held = await link.ask(request)
     if not held.is_held:
         raise NoHolderError(path, held.reason, held.hint)

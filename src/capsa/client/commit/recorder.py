@@ -20,7 +20,7 @@ from capsa.client.commit.salvage import Salvage
 from capsa.client.copies.replication import find_irreplaceable
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
-from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closing_heads, new_chain
+from capsa.core.catalog.chains import ChangeChain, TellChain, closing_heads, new_chain
 from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, VersionEntry
 from capsa.core.catalog.folds import MERGES_MAX, MergeProgress, seen_by
 from capsa.core.catalog.heads import Head, make_head
@@ -33,7 +33,6 @@ from capsa.core.conflicts import Vector, as_tracked, is_tracked, vector_for_writ
 from capsa.core.control.commands import (
     RELEASES_MAX,
     CancelRelease,
-    Done,
     EndClaims,
     FreeHeadLock,
     HeadLockTaken,
@@ -42,8 +41,8 @@ from capsa.core.control.commands import (
     ScheduleRelease,
     TakeHeadLock,
 )
-from capsa.core.control.packs import AllowedFormats, CheckFormats
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.packs import CheckFormats
+from capsa.core.control.status import Status
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
@@ -142,7 +141,7 @@ class Recorder:
     async def may_pack(self) -> bool:
         """Whether the node's settings allow packs and compact catalog pages."""
         if self._may_pack is None:
-            self._may_pack = (await self.link.ask(CheckFormats(), AllowedFormats)).for_owner
+            self._may_pack = (await self.link.ask(CheckFormats())).for_owner
         return self._may_pack
 
     async def transact[T](self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
@@ -180,13 +179,13 @@ class Recorder:
     async def _transact_once[T](self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
         salvage = Salvage()
         while True:
-            taken, _, session = await self.link.call(TakeHeadLock(), HeadLockTaken)
+            taken, _, session = await self.link.call(TakeHeadLock())
             try:
                 heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
                 before = await CurrentContents(self.link, self.owner, heads, self._pages).read(taken.missing)
                 if taken.needs_quorum:
                     before.check_current()
-                reply = await self.link.ask(TellChain(), ChainReply)
+                reply = await self.link.ask(TellChain())
                 chain = NodeId(reply.device)
                 if forks.has_forked(before, chain):
                     await self._change_chain(session)
@@ -214,13 +213,13 @@ class Recorder:
             finally:
                 # If the connection is lost, the node frees the lock by itself.
                 with suppress(LostConnectionError):
-                    await self.link.ask_on(session, FreeHeadLock(), Done)
+                    await self.link.ask_on(session, FreeHeadLock())
 
     async def _change_chain(self, session: Session) -> None:
         """Start a new chain of catalog heads after a fork. The local node records it before any head is signed."""
         seed, created = self._entropy.take(ENTROPY_SIZE), int(self.clock.now())
         device, statements = new_chain(self.owner.keys, self.owner.network, self.owner.device, seed, created)
-        await self.link.ask_on(session, ChangeChain(device, statements), Done)
+        await self.link.ask_on(session, ChangeChain(device, statements))
 
     async def store_pages(
         self, pages: Sequence[NewPage], *, may_use_reserve: bool = True, cargo: PiggybackedFiles | None = None
@@ -253,7 +252,7 @@ class Recorder:
     async def release(self, claims: Sequence[ClaimId]) -> None:
         """Release claims that no catalog names."""
         for note in self.releases(claims):
-            await self.link.ask(EndClaims(note), Done)
+            await self.link.ask(EndClaims(note))
 
     def releases(self, claims: Sequence[ClaimId]) -> list[bytes]:
         """Return signed release messages for the claims, split into as many messages as necessary."""
@@ -264,12 +263,12 @@ class Recorder:
         """Have the local node release old claims (pins) once the claims that replace them are fully replicated."""
         for batch in batched(replaced, RELEASE_CLAIMS_MAX):
             claims, successors = tuple(one.claim for one in batch), tuple(one.successor for one in batch)
-            await self.link.ask(ScheduleRelease(claims, successors), Done)
+            await self.link.ask(ScheduleRelease(claims, successors))
 
     async def cancel_release(self, claims: Sequence[ClaimId]) -> None:
         """Cancel the scheduled release of claims that the local node wrongly considered stale."""
         for batch in batched(claims, RELEASE_CLAIMS_MAX):
-            await self.link.ask(CancelRelease(tuple(batch)), Done)
+            await self.link.ask(CancelRelease(tuple(batch)))
 
     def new_claim(self) -> ClaimId:
         """Return a new random claim id."""
@@ -446,7 +445,7 @@ class CatalogTransaction:
         before, owner = self.before, self._recorder.owner
         if ended and not forks.unmerged_heads(before, ended) and await self._can_replace_old_histories():
             ends = (head.signed for one in ended for head in closing_heads(owner.keys, owner.network, NodeId(one)))
-            await self._recorder.link.ask_on(self._session, ChangeChain(ends=tuple(ends)), Done)
+            await self._recorder.link.ask_on(self._session, ChangeChain(ends=tuple(ends)))
         shares = await forks.next_branch_entries(before, self._taken, self.chain, ended)
         if shares:
             await self.merge(shares)
@@ -461,7 +460,7 @@ class CatalogTransaction:
             return False
         if newest.digest == self._taken.complete:
             return True
-        status = await self._recorder.link.ask(Status(), StatusReply)
+        status = await self._recorder.link.ask(Status())
         return not (status.alive or status.suspect or status.gone)
 
     async def merge(self, shares: Sequence[MergeBatch], *, may_use_reserve: bool = True) -> None:
@@ -538,7 +537,7 @@ class CatalogTransaction:
         try:
             # The head is sent only over the session that holds the lock. After a reconnection, another command may have
             # committed first. This head's entries would then be reported as stored, but be in no catalog.
-            published = await self._recorder.link.ask_on(self._session, request, HeadPublished)
+            published = await self._recorder.link.ask_on(self._session, request)
         except CapsaError as error:
             if not request.needs_holder or isinstance(error, LostConnectionError | DeadlineError | NoQuorumError):
                 raise

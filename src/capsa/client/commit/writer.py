@@ -27,9 +27,9 @@ from capsa.core.catalog.histories import Edit
 from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.notes import note_on
 from capsa.core.catalog.view import PathView
-from capsa.core.control.catalog import FindReleased, ReleasedFound
-from capsa.core.control.commands import PutsStale, StalePuts
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.catalog import FindReleased
+from capsa.core.control.commands import StalePuts
+from capsa.core.control.status import Status
 from capsa.core.copies.grades import Grade, Replication
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import ClaimId
@@ -107,7 +107,7 @@ class Catalog:
             for one in proven
             if one.present == 1 and any(line.node == one.version.dot.device for line in one.away)
         ]
-        if not single or not (await self._link.ask(Status(), StatusReply)).alive:
+        if not single or not (await self._link.ask(Status())).alive:
             return set()
         elsewhere = await prove_remains(self._link, single, home=self._owner.device, without=[self._owner.device])
         return {one.copies.version.claim for one in elsewhere if not one.copies.durable}
@@ -127,7 +127,7 @@ class Catalog:
         """
         released: set[ClaimId] = set()
         for claims in batched([version.claim for version in versions], LIST_MAX):
-            found = await self._link.ask(FindReleased(tuple(claims)), ReleasedFound)
+            found = await self._link.ask(FindReleased(tuple(claims)))
             released.update(claims[index] for index in found.indexes)
         self._given_up |= released
         return released
@@ -232,7 +232,7 @@ class Catalog:
         A data directory that was restored from an old copy may mistake finished puts for unfinished ones. So claims in
         the catalog are never released, and nothing is released unless the whole catalog is readable.
         """
-        stale = {ClaimId(claim) for claim in (await self._link.ask(StalePuts(), PutsStale)).claims}
+        stale = {ClaimId(claim) for claim in (await self._link.ask(StalePuts())).claims}
         if stale:
             with suppress(IntegrityError, NotFoundError, UnreachableError):
                 recorded = await self.recorder.transact(self._recorded)

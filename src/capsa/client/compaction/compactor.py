@@ -33,7 +33,7 @@ from capsa.core.catalog.entries import Packing, VersionEntry
 from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
 from capsa.core.catalog.notes import attributes_of, describe, with_packing
 from capsa.core.claims import PART_BLOCKS_MAX
-from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep
+from capsa.core.copies.offload import Offload, OffloadStep
 from capsa.core.files.chunks import open_root
 from capsa.core.files.pack_usage import Rewrite
 from capsa.core.files.packer import Content, PackedTree, Packer, Piece
@@ -129,7 +129,7 @@ class Compactor:
         }
         for step, some in steps.items():
             claims, part = tuple(sorted(some)), 0
-            while claims and (reply := await self._link.ask(Offload(claims, step, part), OffloadReply)).part:
+            while claims and (reply := await self._link.ask(Offload(claims, step, part))).part:
                 if any(claims[place] in remote for place in reply.short):
                     raise _too_few_copies()
                 part = reply.part

@@ -10,7 +10,7 @@ from msgspec import Struct
 from capsa.client.link import ControlClient
 from capsa.core.control.status import HoldersReply
 from capsa.core.ids import format_id
-from capsa.core.messages import Message
+from capsa.core.messages import Request
 
 
 class Presence(Enum):
@@ -46,11 +46,8 @@ class Answers(Struct, frozen=True):
         return {name or format_id(node)[:8] for node, name in self.silent.items() if node not in without}
 
 
-async def ask_holders(link: ControlClient, request: Message) -> Answers:
-    """Ask through the local node which nodes have some blocks; return their answers, and who did not answer.
-
-    `request` is any control message whose reply is a `HoldersReply`.
-    """
-    reply = await link.ask(request, HoldersReply)
+async def ask_holders(link: ControlClient, request: Request[HoldersReply]) -> Answers:
+    """Ask through the local node which nodes have some blocks; return their answers, and who did not answer."""
+    reply = await link.ask(request)
     silent = {line.node: line.name for line in reply.silent}
     return Answers({line.node: set(line.indexes) for line in reply.nodes}, silent)

@@ -22,9 +22,9 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import PathView
 from capsa.core.conflicts import conflicting_versions
-from capsa.core.control.catalog import DescribeDevice, DeviceReport
-from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout, CountWatched, Greet, Greeted
-from capsa.core.control.status import Holders, HoldersReply, Unfinished, UnfinishedReply
+from capsa.core.control.catalog import DescribeDevice
+from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout, CountWatched, Greet
+from capsa.core.control.status import Holders, Unfinished
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.choices import CopyRule
@@ -79,13 +79,13 @@ class VersionCopies(Struct, frozen=True):
 
 async def is_own(link: ControlClient, device: NodeId, *, home: NodeId) -> bool:
     """Whether this computer (`home`) is responsible for a device's files: its own, or a revoked device's."""
-    return device == home or (await link.ask(DescribeDevice(device), DeviceReport)).revoked
+    return device == home or (await link.ask(DescribeDevice(device))).revoked
 
 
 async def wait_for_inheritance(link: ControlClient) -> None:
     """Wait until the node has asked the members that answer for the claims of revoked computers."""
     while True:
-        if not (await link.ask(Unfinished(), UnfinishedReply)).inheriting:
+        if not (await link.ask(Unfinished())).inheriting:
             return
         await asyncio.sleep(_LOOK_SECONDS)
 
@@ -109,7 +109,7 @@ async def ask_copies(
     found: dict[ClaimId, VersionCopies] = {}
     for batch in batched(versions, BATCH_MAX):
         claims = tuple(version.claim for version in batch)
-        reply = await link.ask(CopiesWithout(claims, tuple(without)) if without else Copies(claims), CopiesReply)
+        reply = await link.ask(CopiesWithout(claims, tuple(without)) if without else Copies(claims))
         found |= _read_reply(reply, batch, counted=True)
     unknown = [version for version in versions if version.claim not in found]
     if prove or watched:
@@ -132,7 +132,7 @@ async def ask_watched(
     """
     found: dict[ClaimId, VersionCopies] = {}
     for batch in batched([version for version in versions if version.dot.device != home], BATCH_MAX):
-        reply = await link.ask(CountWatched(tuple(version.claim for version in batch)), CopiesReply)
+        reply = await link.ask(CountWatched(tuple(version.claim for version in batch)))
         found |= _read_reply(reply, batch, counted=False)
     return found
 
@@ -164,7 +164,7 @@ def _read_reply(reply: CopiesReply, versions: Sequence[VersionEntry], *, counted
 
 async def ask_copy_rule(link: ControlClient) -> CopyRule:
     """Return the owner's rule for the number of copies."""
-    return (await link.ask(Greet(), Greeted)).copy_rule
+    return (await link.ask(Greet())).copy_rule
 
 
 def count_proven(
@@ -233,7 +233,7 @@ class Holdings(Struct):
         With `here_only`, only the local node is asked.
         """
         proven = [0] * len(blocks)
-        reply = await link.ask(Holders(tuple(blocks), here_only), HoldersReply)
+        reply = await link.ask(Holders(tuple(blocks), here_only))
         self.drops_local_copies = reply.drops_local_copies
         self.on_targets += reply.on_targets
         self.silent |= {line.node: line.name for line in reply.silent}

@@ -14,14 +14,14 @@ from capsa.client.copies.replication import ask_replication
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.control.status import Holders
+from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.choices import CopyRule
-from capsa.core.messages import LIST_MAX, Message
+from capsa.core.messages import LIST_MAX, Request
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 from capsa.runtime import in_parallel
 
-Question: TypeAlias = Callable[[tuple[BlockId, ...]], Message]
+Question: TypeAlias = Callable[[tuple[BlockId, ...]], Request[HoldersReply]]
 """A function that builds the request which asks who stores the given blocks. The reply is a `HoldersReply`."""
 
 

@@ -15,11 +15,10 @@ from msgspec import Struct
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.control.claims import ClaimBlocks, ListClaimBlocks
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.claims import ListClaimBlocks
+from capsa.core.control.status import Status
 from capsa.core.copies.grades import (
     GradeClaims,
-    Grades,
     GradeSummary,
     Replication,
     SummarizeGrades,
@@ -34,7 +33,7 @@ _CENSUS_PAUSE_SECONDS: Final = 1.0
 
 async def ask_summary(link: ControlClient) -> GradeSummary:
     """Ask the local node how well the owner's claims are replicated."""
-    return await link.ask(SummarizeGrades(), GradeSummary)
+    return await link.ask(SummarizeGrades())
 
 
 async def wait_for_census(link: ControlClient) -> None:
@@ -49,7 +48,7 @@ async def wait_for_census(link: ControlClient) -> None:
 
 async def cached_summary(link: ControlClient) -> GradeSummary:
     """Return the local node's replication summary without waiting for members."""
-    return await link.ask(SummarizeGrades(at_once=True), GradeSummary)
+    return await link.ask(SummarizeGrades(at_once=True))
 
 
 async def ask_replication(
@@ -62,7 +61,7 @@ async def ask_replication(
     found: dict[ClaimId, Replication] = {}
     for some in batched(dict.fromkeys(claims), LIST_MAX):
         least = tuple(blocks.get(claim, 1) if blocks else 1 for claim in some)
-        reply = await link.ask(GradeClaims(tuple(some), least), Grades)
+        reply = await link.ask(GradeClaims(tuple(some), least))
         found.update(zip(some, reply.details, strict=True))
     return found
 
@@ -89,7 +88,7 @@ async def find_irreplaceable(link: ControlClient, changes: Collection[Sequence[C
 
 async def do_all_answer(link: ControlClient) -> bool:
     """Whether all other nodes answer, so that a block which none of them has is lost."""
-    status = await link.ask(Status(), StatusReply)
+    status = await link.ask(Status())
     return not status.suspect and not status.gone
 
 
@@ -113,7 +112,7 @@ async def list_claimed_blocks(link: ControlClient, claims: Sequence[ClaimId]) ->
     """
     part = first = 0
     while True:
-        reply = await link.ask(ListClaimBlocks(tuple(claims), part, first), ClaimBlocks)
+        reply = await link.ask(ListClaimBlocks(tuple(claims), part, first))
         blocks, offloaded = zip(map(BlockId, reply.ids), reply.sizes, strict=True), set(reply.offloaded)
         for place, count in zip(reply.claims, reply.blocks, strict=True):
             yield ClaimedBlocks(place, [*islice(blocks, count)], place in offloaded)

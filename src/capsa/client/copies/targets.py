@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from capsa.client.link import ControlClient
-from capsa.core.control.targets import ListSoleClaims, ListTargets, SoleClaims, Targets, TargetWork, Task, WorkOnTarget
+from capsa.core.control.targets import ListSoleClaims, ListTargets, TargetWork, Task, WorkOnTarget
 from capsa.core.ids import CLAIM_ID_SIZE
 from capsa.errors import CapsaError
 from capsa.runtime import Entropy
@@ -16,7 +16,7 @@ async def finish_task(link: ControlClient, request: WorkOnTarget, progress: Call
     """Have the local node run a task on a backup target, and wait for its end. A restarted node begins it again."""
     told = 0
     while True:
-        work = await link.ask(request, TargetWork)
+        work = await link.ask(request)
         progress(max(0, work.copied - told))
         told = work.copied
         if work.is_done:
@@ -26,7 +26,7 @@ async def finish_task(link: ControlClient, request: WorkOnTarget, progress: Call
 async def ask_sole_claims(link: ControlClient, target: str) -> set[bytes]:
     """Return the ids of the claims (requests to keep blocks) whose data would be lost without a backup target."""
     found, after = set[bytes](), b""
-    while claims := (await link.ask(ListSoleClaims(target, after), SoleClaims)).claims:
+    while claims := (await link.ask(ListSoleClaims(target, after))).claims:
         found.update(claims)
         after = claims[-1]
     return found
@@ -47,7 +47,7 @@ async def end_borrowing(link: ControlClient, entropy: Entropy, is_borrowing: Cal
     """
     if not await is_borrowing():
         return True
-    for line in (await link.ask(ListTargets(), Targets)).lines:
+    for line in (await link.ask(ListTargets())).lines:
         # Even a failed update may help, because it fetches the borrowed blocks to this computer if they fit.
         with suppress_and_log(
             CapsaError, reason="The dependency is checked again, whether or not the update succeeded."

@@ -277,6 +277,6 @@ class CopyVerifier:
             found.add(reply.findings)
 
     async def _ask(self, message: Verify | VerifyBlocks) -> Verified:
-        reply = await self._link.ask(message, Verified)
+        reply = await self._link.ask(message)
         self.away |= {NodeId(line.node): line for line in reply.away}
         return reply

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 
 from capsa.client.link import ControlClient
 from capsa.core.catalog.heads import Head, keep
-from capsa.core.control.catalog import DescribeDevice, DeviceReport, FetchFromTarget, FetchRemoteBlock, Gather, Gathered
+from capsa.core.control.catalog import DescribeDevice, FetchFromTarget, FetchRemoteBlock, Gather, Gathered
 from capsa.core.control.commands import Fetch, Heads
 from capsa.core.ids import BlockId, Buffer
-from capsa.core.messages import Got, Message
+from capsa.core.messages import Message, Request
 from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
 from capsa.runtime import in_parallel
 
@@ -49,16 +49,16 @@ class DrillLink(ControlClient):
         self.missing: dict[BlockId, bool] = {}
         """The blocks that the test restore could not fetch, each mapped to whether all nodes answered."""
 
-    async def ask[M: Message](self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
+    async def ask[R: Message](self, message: Request[R], payload: Sequence[Buffer] = ()) -> R:
         if isinstance(message, Gather):
             missing = await self.gather(map(BlockId, message.ids))
-            return cast(M, Gathered(tuple(missing), all(missing.values())))
-        assert isinstance(message, DescribeDevice | Heads)
-        reply = await self._link.ask(message, answer)
-        if isinstance(message, DescribeDevice) and isinstance(reply, DeviceReport):
+            return cast(R, Gathered(tuple(missing), all(missing.values())))
+        if isinstance(message, DescribeDevice):
+            reply = await self._link.ask(message)
             earlier = keep(head for head in self.heads if head.device == message.device)[1:]
-            return cast(M, replace(reply, own=False, earlier=tuple(head.signed for head in earlier)))
-        return reply
+            return cast(R, replace(reply, own=False, earlier=tuple(head.signed for head in earlier)))
+        assert message.code == Heads.code
+        return await self._link.ask(message)
 
     async def _fetch(self, request: Fetch) -> memoryview:
         block, size = BlockId(request.id), request.size
@@ -66,7 +66,7 @@ class DrillLink(ControlClient):
             return await self._link.fetch(block, size)
         remote = FetchFromTarget(self._target, block) if self._target else FetchRemoteBlock(block, size)
         async with self._turn():
-            _, found, _ = await self._link.call(remote, Got)
+            _, found, _ = await self._link.call(remote)
         if self._proven is not None:
             self._proven.add(block)
         return found

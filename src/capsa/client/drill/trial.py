@@ -31,14 +31,14 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, Relation, compare, newest
 from capsa.core.catalog.removals import removed_by
 from capsa.core.catalog.scan import PathRange
-from capsa.core.control.catalog import DescribeDevice, DeviceReport, FetchRemoteHeads, FetchTargetHeads
-from capsa.core.control.status import Holders, Unfinished, UnfinishedReply
+from capsa.core.control.catalog import DescribeDevice, FetchRemoteHeads, FetchTargetHeads, RemoteHeads
+from capsa.core.control.status import Holders, Unfinished
 from capsa.core.control.targets import TargetLine
 from capsa.core.drill import NAMED_MAX, SAMPLE_SIZE, Drill, Miss, Outcome, Sample, mark_of
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import CHUNK_SIZE, Kind, Root
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, format_id
-from capsa.core.messages import Message
+from capsa.core.messages import Request
 from capsa.core.targets.state import state_key
 from capsa.core.text.times import rfc3339
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
@@ -113,7 +113,7 @@ class DrillAttempt:
         local node and of an unreadable target are raised.
         """
         known = [Head.parse(signed, self._owner.network) for signed in await ask_heads(self._link)]
-        question: Callable[[bytes], Message] = FetchRemoteHeads
+        question: Callable[[bytes], Request[RemoteHeads]] = FetchRemoteHeads
         # The owner's other computers need not use this target, so their heads are expected only if they do.
         if target := self._target:
             question = partial(FetchTargetHeads, target.id, state_key(self._owner.keys))
@@ -203,7 +203,7 @@ class DrillAttempt:
         # A target's state is written after all data that it refers to, so no page can still be on its way.
         if self._target:
             return Outcome.LOST
-        short = (await self._link.ask(Unfinished(), UnfinishedReply)).short
+        short = (await self._link.ask(Unfinished())).short
         return Outcome.WAITING if any(line.durable == 1 for line in short) else Outcome.LOST
 
     async def _choose(self, there: CurrentContents, suspects: Mapping[str, int]) -> AsyncIterator[_Piece]:
@@ -327,7 +327,7 @@ class DrillAttempt:
 
         No command lists such a record, or could remove it.
         """
-        revoked = (await self._link.ask(DescribeDevice(record.dot.device), DeviceReport)).revoked
+        revoked = (await self._link.ask(DescribeDevice(record.dot.device))).revoked
         return revoked and any((await self._home.gather([BlockId(record.root)])).values())
 
 

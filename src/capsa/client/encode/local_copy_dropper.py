@@ -17,7 +17,7 @@ from capsa.client.scan.jobs import Batches, Job, Progress, PutOptions, Stored, i
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.commands import Route
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.core.copies.offload import TINY_SIZE_MAX, Offload, OffloadReply, OffloadStep, window_size
 from capsa.core.ids import ClaimId
 from capsa.core.text.quantities import count_of
@@ -90,7 +90,7 @@ class LocalCopyDropper:
                 f"local copies are kept until the files are on {count_of(short.wanted, 'other node')}, and they are "
                 f"on {short.durable}"
             )
-            hint = advice_for(short, await self._link.ask(Status(), StatusReply))
+            hint = advice_for(short, await self._link.ask(Status()))
             raise NoSpaceError(f"This disk is full: {why}.", hint) from error
 
     def _without_local_copy(self, stored: Stored) -> Stored:
@@ -144,9 +144,7 @@ class LocalCopyDropper:
         """
         # A damaged claim part must not fail the put. The node fetches that part again.
         with suppress(IntegrityError, NotFoundError):
-            while (
-                reply := await self._link.ask(Offload(tuple(claims), OffloadStep.DROP_LOCAL_COPY, part), OffloadReply)
-            ).part:
+            while (reply := await self._link.ask(Offload(tuple(claims), OffloadStep.DROP_LOCAL_COPY, part))).part:
                 part, self._short = reply.part, reply if reply.short else self._short
                 self._staying.update(claims[place] for place in reply.short if self._to_targets)
         return part

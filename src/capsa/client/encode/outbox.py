@@ -12,8 +12,8 @@ from capsa.client.encode.piece_index import PieceIndex, Row
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.claims import PART_BLOCKS_MAX
-from capsa.core.control.claims import BlocksRestored, RestoreBlocks
-from capsa.core.control.commands import Offer, Route, Wanted
+from capsa.core.control.claims import RestoreBlocks
+from capsa.core.control.commands import Offer, Route
 from capsa.core.files.packer import Pack, PackedTree, Packer, Piece
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
@@ -96,13 +96,13 @@ class Outbox:
         """Have the local node keep existing packs that deduplication is about to reuse, fetching them if necessary."""
         unknown = {pack: claim for pack, claim in packs if pack not in self._usable}
         for some in batched(unknown, LIST_MAX):
-            wanted = await self._link.ask(Offer(unknown[some[0]], tuple(some), route=self._route), Wanted)
+            wanted = await self._link.ask(Offer(unknown[some[0]], tuple(some), route=self._route))
             self._usable |= dict.fromkeys(some, True)
             for taken in batched([some[index] for index in wanted.indexes], _TAKEN_TOGETHER):
                 self._usable |= dict.fromkeys(taken, False)
                 # If the packs are on an unplugged target, they stay unusable, and their content is packed again.
                 with suppress(DiskError):
-                    reply = await self._link.ask(RestoreBlocks(unknown[taken[0]], tuple(taken)), BlocksRestored)
+                    reply = await self._link.ask(RestoreBlocks(unknown[taken[0]], tuple(taken)))
                     self._usable |= {pack: size > 0 for pack, size in zip(taken, reply.sizes, strict=True)}
 
     def is_usable(self, pack: BlockId) -> bool:

@@ -24,8 +24,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Inner, Leaf, PageRef, fetch_root
 from capsa.core.catalog.removals import removed_by, tombstones_in
-from capsa.core.control.commands import Done
-from capsa.core.control.packs import PIECE_NAME_SIZE, FindPieces, NotePieces, PiecesFound
+from capsa.core.control.packs import PIECE_NAME_SIZE, FindPieces, NotePieces
 from capsa.core.files.caps import Cap
 from capsa.core.files.names import last_part
 from capsa.core.files.packer import Pack, Piece
@@ -116,7 +115,7 @@ class PieceIndex:
         """Return the encrypted values of those names that the index has."""
         values: dict[bytes, bytes] = {}
         for some in batched(dict.fromkeys(names), LIST_MAX):
-            reply = await self._link.ask(FindPieces(tuple(some)), PiecesFound)
+            reply = await self._link.ask(FindPieces(tuple(some)))
             values |= {name: value for name, value in zip(some, reply.values, strict=True) if len(value) > _NONCE_SIZE}
         return values
 
@@ -128,7 +127,7 @@ class PieceIndex:
         for some in batched(rows, LIST_MAX):
             random = self._entropy.take(_NONCE_SIZE * len(some))
             values = [self._seal(*row, random[_NONCE_SIZE * at :][:_NONCE_SIZE]) for at, row in enumerate(some)]
-            await self._link.ask(NotePieces(tuple(name for name, _ in some), tuple(values)), Done)
+            await self._link.ask(NotePieces(tuple(name for name, _ in some), tuple(values)))
 
     def _seal(self, name: bytes, piece: Piece, nonce: bytes) -> bytes:
         place = msgspec.msgpack.encode((piece.pack.id, piece.pack.size, piece.key, piece.offset, piece.stored))

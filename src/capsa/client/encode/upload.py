@@ -17,11 +17,9 @@ from capsa.client.link import ControlClient
 from capsa.core.batches import BATCH_MAX, pack
 from capsa.core.claims import PART_BLOCKS_MAX
 from capsa.core.control.commands import (
-    Kept,
     Offer,
     Route,
     StoreBlocks,
-    Wanted,
 )
 from capsa.core.files.tree import SealedPage
 from capsa.net.rpc import RequestLimiter
@@ -172,14 +170,13 @@ class Upload:
         blocks = list({block.id: block for block in blocks}.values())
         if self._ask_first and self._seems_stored:
             offer = Offer(self._claim.id, tuple(block.id for block in blocks), route=self._route)
-            wanted = await self._link.ask(offer, Wanted)
+            wanted = await self._link.ask(offer)
             blocks = [blocks[index] for index in wanted.indexes]
             self._learn(blocks, wanted.batch)
         for batch in in_messages(blocks, self.per_message):
             ids, sizes, payload = pack(batch)
             kept = await self._link.ask(
                 StoreBlocks(self._claim.id, self._claim.copies, ids, sizes, self._spread, route=self._route),
-                Kept,
                 payload,
             )
             self.new_bytes += sum(sizes[index] for index in kept.new)

@@ -24,13 +24,12 @@ from capsa.core.catalog.notes import read_attributes
 from capsa.core.claims import ClaimItem, ClaimPart
 from capsa.core.control.claims import BinHolders
 from capsa.core.control.commands import Greeted
-from capsa.core.control.status import HoldersReply
-from capsa.core.control.visits import FetchOnline, FetchPartAt, ListOnlineNodes, ListPartsAt, Presence
+from capsa.core.control.visits import FetchOnline, FetchPartAt, ListOnlineNodes, ListPartsAt
 from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX
 from capsa.core.files.pages import Kind
 from capsa.core.hash_set import HashSet
 from capsa.core.ids import BlockId, ClaimId, NetworkId
-from capsa.core.messages import LIST_MAX, Got, Parts
+from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 from capsa.runtime import Lane, Workers, concurrently
 from capsa.suppression import suppress_and_log
@@ -105,7 +104,7 @@ class Prefetcher:
         return self.spool.read(Spooled.BLOCK, block)
 
     async def _fetch_online(self, block: BlockId, size: int) -> memoryview:
-        return (await self._link.call(FetchOnline(block, size), Got))[1]
+        return (await self._link.call(FetchOnline(block, size)))[1]
 
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:
         """Return the small blocks that the node can deliver immediately, except those that are already spooled."""
@@ -149,7 +148,7 @@ class Prefetcher:
                 claims[version.claim] = version.root
                 self._files_left[version.root] += 1
                 space -= version.size
-        await self._collect_claims((await self._link.ask(ListOnlineNodes(), Presence)).online)
+        await self._collect_claims((await self._link.ask(ListOnlineNodes())).online)
         self._blocks_of = await self._workers.run(Lane.SEAL, self._blocks_by_root, claims)
         self._roots_using = Counter(block for blocks in self._blocks_of.values() for block in blocks)
         # If space is short, delete the blocks of unselected files, which were fetched while the catalog was unreadable.
@@ -206,11 +205,11 @@ class Prefetcher:
                     return set()
                 await concurrently(self._spool_block(block, sizes[block]) for block in blocks)
                 visited.difference_update(*(holders[block] for block in blocks if block not in self._spooled))
-                now_online = (await self._link.ask(ListOnlineNodes(), Presence)).online
+                now_online = (await self._link.ask(ListOnlineNodes())).online
                 if versions is None and not set(online).issuperset(now_online):
                     # Another holder has come online, so the catalog may be readable now.
                     return set()
-        return visited.intersection((await self._link.ask(ListOnlineNodes(), Presence)).online)
+        return visited.intersection((await self._link.ask(ListOnlineNodes())).online)
 
     async def _spool_block(self, block: BlockId, size: int) -> None:
         try:
@@ -224,7 +223,7 @@ class Prefetcher:
     async def _locate(self, blocks: Sequence[BlockId]) -> dict[BlockId, set[bytes]]:
         """Return the online holders of those blocks that the owner's node does not keep itself."""
         holders = defaultdict[BlockId, set[bytes]](set)
-        for line in (await self._link.ask(BinHolders(tuple(blocks)), HoldersReply)).nodes:
+        for line in (await self._link.ask(BinHolders(tuple(blocks)))).nodes:
             for index in line.indexes:
                 holders[blocks[index]].add(line.node)
         return {block: nodes for block, nodes in holders.items() if self._facts.node not in nodes}
@@ -241,7 +240,7 @@ class Prefetcher:
             with suppress_and_log(CapsaError, TimeoutError, reason="The node does not count as read to the end."):
                 async with asyncio.timeout(_LISTING_SECONDS):
                     after = b""
-                    while digests := (await self._link.ask(ListPartsAt(node, after), Parts)).digests:
+                    while digests := (await self._link.ask(ListPartsAt(node, after))).digests:
                         for some in batched(digests, _AT_ONCE):
                             await concurrently(self._spool_part(node, digest) for digest in some)
                         after = digests[-1]
@@ -252,7 +251,7 @@ class Prefetcher:
         if digest not in self.spool.stored[Spooled.CLAIM_PART]:
             # A damaged or missing claim part is skipped, because another holder may have an intact copy.
             with suppress(IntegrityError, NotFoundError):
-                signed = (await self._link.call(FetchPartAt(node, digest), Got))[1]
+                signed = (await self._link.call(FetchPartAt(node, digest)))[1]
                 if ClaimPart.parse(signed, NetworkId(self._facts.network)).owner == self._facts.owner:
                     await self._workers.run(Lane.SEAL, self.spool.write, Spooled.CLAIM_PART, signed)
 

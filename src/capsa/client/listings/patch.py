@@ -19,7 +19,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Child, PageRef, Place
 from capsa.core.catalog.scan import PathRange, PathRanges
 from capsa.core.catalog.view import PathView, UnionCursor
-from capsa.core.control.claims import BATCH_SIZE, BatchClaims, ClaimsOfBatch
+from capsa.core.control.claims import BATCH_SIZE, BatchClaims
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import ListingWriter, pages_of, spans_of, versions_on
@@ -219,7 +219,7 @@ async def claims_in(recorder: Recorder, batch: bytes) -> AsyncIterator[list[Clai
     """Yield this computer's unreleased claims whose ids have the prefix `batch`, in lists of up to `LIST_MAX`."""
     after = b""
     while True:
-        claims = (await recorder.link.ask(BatchClaims(batch, after), ClaimsOfBatch)).claims
+        claims = (await recorder.link.ask(BatchClaims(batch, after))).claims
         yield [ClaimId(claim) for claim in claims]
         if len(claims) < LIST_MAX:
             return

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from capsa.client.link import ControlClient
 from capsa.core.ids import NetworkId
-from capsa.core.publications import ListPublications, PublicationList, SignedPublication
+from capsa.core.publications import ListPublications, SignedPublication
 
 
 async def read_publications(link: ControlClient, network: NetworkId, *, own: bool = False) -> list[SignedPublication]:
@@ -15,7 +15,7 @@ async def read_publications(link: ControlClient, network: NetworkId, *, own: boo
     values: list[SignedPublication] = []
     after = b""
     while True:
-        reply = await link.ask(ListPublications(own, after), PublicationList)
+        reply = await link.ask(ListPublications(own, after))
         values += [SignedPublication.parse(value, network) for value in reply.values]
         if not reply.last:
             return values

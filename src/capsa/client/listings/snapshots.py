@@ -22,7 +22,7 @@ from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.control.catalog import Gathered
-from capsa.core.control.commands import Greet, Greeted
+from capsa.core.control.commands import Greet
 from capsa.core.encryption import unseal
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import parse_root
@@ -312,7 +312,7 @@ async def recount(link: ControlClient, snapshots: Sequence[StoredSnapshot], home
     """
     whole = (one for one in snapshots if one.record.state is SnapshotState.WHOLE)
     due = [one for one in whole if one.record.lacking and one.device == home]
-    if due and (facts := await link.ask(Greet(), Greeted)).members < 2 and not facts.lowered:
+    if due and (facts := await link.ask(Greet())).members < 2 and not facts.lowered:
         # Without other nodes, a snapshot that lacked all its copies still lacks them. `lacking` also counts
         # folders, so it exceeds the number of files then.
         due = [one for one in due if one.record.lacking <= one.record.files]

@@ -21,7 +21,6 @@ from capsa.client.needs.walk import Need, NeededData
 from capsa.core.claims import is_page_claim
 from capsa.core.conflicts import conflicting_versions
 from capsa.core.control.claims import BinHolders
-from capsa.core.control.commands import Done
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, NeededClaim, Replication
 from capsa.core.copies.locations import ShareCount
 from capsa.core.ids import ClaimId
@@ -257,4 +256,4 @@ async def count_files(
         shares.result(is_whole=is_whole and not (needed.unreadable or contents.gaps or contents.awaited)),
         conflicts,
     )
-    await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)
+    await link.ask(KeepCount(count, round(1000 * (loop.time() - began))))

@@ -19,7 +19,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView
-from capsa.core.control.claims import BATCH_SIZE, ClaimsOfBatch, SnapshotClaims
+from capsa.core.control.claims import BATCH_SIZE, SnapshotClaims
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.offload import (
     PAGE_BLOCK_SIZE_MAX,
@@ -197,7 +197,7 @@ class FileOffloader:
                 tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some), b"", batches
             )
             while True:
-                reply = await self._link.ask(asked, ClaimsOfBatch)
+                reply = await self._link.ask(asked)
                 for claim, place in zip(reply.claims, reply.places, strict=True):
                     found[some[place][1]].add(ClaimId(claim))
                 if len(reply.claims) < LIST_MAX:
@@ -236,7 +236,7 @@ class FileOffloader:
         await self._take(OffloadStep.RETURN, sorted(refused - before))
         left = await self._take(OffloadStep.FREE, [claim for claim in claims if claim not in refused])
         offloaded = await self._find_offloaded(versions)
-        outcomes, status = [], await self._link.ask(Status(), StatusReply)
+        outcomes, status = [], await self._link.ask(Status())
         has_only_targets = await self._has_only_targets()
         for file in files:
             if file.claims <= offloaded and left.claims.isdisjoint(file.all_claims):
@@ -281,7 +281,7 @@ class FileOffloader:
         for some in batched(claims, BATCH_MAX):
             part = 0
             while True:
-                reply = await self._link.ask(Offload(tuple(some), step, part), OffloadReply)
+                reply = await self._link.ask(Offload(tuple(some), step, part))
                 if step is not OffloadStep.FREE:
                     self._progress(reply.size)
                 if reply.short:
@@ -295,7 +295,7 @@ class FileOffloader:
 
 async def ask_room(link: ControlClient, claims: Sequence[ClaimId] = ()) -> RoomReply:
     """Ask the local node for its free disk space, and whether the claims' local copies were dropped."""
-    return await link.ask(TellRoom(tuple(claims)), RoomReply)
+    return await link.ask(TellRoom(tuple(claims)))
 
 
 def _unknown(what: str) -> UnreachableError:

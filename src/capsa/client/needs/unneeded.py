@@ -26,11 +26,10 @@ from capsa.client.needs.walk import NeededData
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import newest
-from capsa.core.control.catalog import MembersSynced, SyncWithMembers
-from capsa.core.control.claims import BATCH_SIZE, ClaimList, ListClaims
-from capsa.core.control.commands import Done
+from capsa.core.control.catalog import SyncWithMembers
+from capsa.core.control.claims import BATCH_SIZE, ListClaims
 from capsa.core.control.copies import ListStranded, StopCountingCopies, Stranded
-from capsa.core.control.status import Status, StatusReply
+from capsa.core.control.status import Status
 from capsa.core.copies.reconciliation import Suspects, next_pass
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import ClaimId, NodeId
@@ -85,7 +84,7 @@ class ClaimSweeper:
 
         Raises `UnreachableError` unless the members confirm that this computer has the whole catalog.
         """
-        heard = await self._link.ask(SyncWithMembers(), MembersSynced)
+        heard = await self._link.ask(SyncWithMembers())
         contents, chain, claims, in_progress = await self._recorder.transact(partial(self._list, inherited=at_once))
         if not claims:
             return SweepResult()
@@ -117,7 +116,7 @@ class ClaimSweeper:
         """
         claims, in_progress, after = set[ClaimId](), set[ClaimId](), b""
         while True:
-            reply = await self._link.ask(ListClaims(after, inherited), ClaimList)
+            reply = await self._link.ask(ListClaims(after, inherited))
             if reply.withholding:
                 raise _not_now("no other computer has the newest catalog yet")
             claims.update(map(ClaimId, reply.claims))
@@ -150,7 +149,7 @@ class ClaimSweeper:
         """
         contents.check_whole(_NOT_NOW)
         has_branch = not {Branch.BEYOND, Branch.AWAY}.isdisjoint(contents.branches.values())
-        if contents.awaited or has_branch or (await self._link.ask(Status(), StatusReply)).joining:
+        if contents.awaited or has_branch or (await self._link.ask(Status())).joining:
             raise _not_now("parts of the catalog are unreachable, or not merged yet")
         heard, heads = await ask_remote_heads(self._link, contents.owner.network)
         theirs = newest(heads).get((contents.owner.keys.owner, chain))
@@ -180,7 +179,7 @@ async def disregard_unnamed(link: ControlClient, contents: CurrentContents) -> N
     """
     with unless_unreadable():
         stranded, reply = set[bytes](), Stranded()
-        while (reply := await link.ask(ListStranded(reply.part), Stranded)).part:
+        while (reply := await link.ask(ListStranded(reply.part))).part:
             stranded.update(reply.claims)
         if not stranded:
             return
@@ -189,4 +188,4 @@ async def disregard_unnamed(link: ControlClient, contents: CurrentContents) -> N
             stranded.discard(need.claim)
         if not (contents.gaps or contents.awaited or needed.pages.out_of_reach):
             for some in batched(sorted(stranded), LIST_MAX):
-                await link.ask(StopCountingCopies(tuple(some)), Done)
+                await link.ask(StopCountingCopies(tuple(some)))

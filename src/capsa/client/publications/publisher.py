@@ -43,7 +43,6 @@ from capsa.core.publications import (
     Mark,
     Publish,
     Published,
-    PublishReply,
     combine,
     sign_publication,
 )
@@ -161,7 +160,7 @@ class Publisher:
                 return
             publication = now.next(self._owner.device, int(self._recorder.clock.now()), folders)
             value = sign_publication(self._owner.keys.signing, self._owner.network, publication)
-            if (await self._link.ask(Publish(value.signed), PublishReply)).kept:
+            if (await self._link.ask(Publish(value.signed))).kept:
                 await self._release_unused_pages(folders)
                 return
         raise ChangedError("Another device keeps changing the published folders.", "Run the command again.")

@@ -45,8 +45,8 @@ from capsa.core.catalog.moves import (
 from capsa.core.catalog.notes import copy_version, with_packing
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
-from capsa.core.control.claims import RESTORED_BLOCKS_MAX, BlocksRestored, RestoreBlocks
-from capsa.core.control.commands import Offer, Wanted
+from capsa.core.control.claims import RESTORED_BLOCKS_MAX, RestoreBlocks
+from capsa.core.control.commands import Offer
 from capsa.core.copies.grades import Grade
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
 from capsa.core.files.packer import Content, Packer
@@ -396,9 +396,9 @@ class Mover:
         """
         gone: set[BlockId] = set()
         claim = pages[0][0].new.claim
-        wanted = await self._link.ask(Offer(claim, tuple(block for _, block in pages), may_borrow=True), Wanted)
+        wanted = await self._link.ask(Offer(claim, tuple(block for _, block in pages), may_borrow=True))
         for some in batched([pages[index] for index in wanted.indexes], RESTORED_BLOCKS_MAX):
-            reply = await self._link.ask(RestoreBlocks(claim, tuple(block for _, block in some)), BlocksRestored)
+            reply = await self._link.ask(RestoreBlocks(claim, tuple(block for _, block in some)))
             for index, ((one, block), size) in enumerate(zip(some, reply.sizes, strict=True)):
                 if size:
                     continue
@@ -450,7 +450,7 @@ class Mover:
         if one.old.blocks > 1:
             chunks = (info.block async for info in self._blocks(route, one) if info.block not in one.roots)
             async for ids in abatched(chunks, LIST_MAX):
-                if (await self._link.ask(Offer(one.claim.id, tuple(ids), may_borrow=True), Wanted)).indexes:
+                if (await self._link.ask(Offer(one.claim.id, tuple(ids), may_borrow=True))).indexes:
                     return True
         return False
 

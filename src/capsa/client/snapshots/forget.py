@@ -25,7 +25,7 @@ from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.batches import batched
-from capsa.core.control.status import Unfinished, UnfinishedReply
+from capsa.core.control.status import Unfinished
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
@@ -154,7 +154,7 @@ class Forgetter:
         """Whether this node knows all claims of a device: itself, or a revoked device once all members answered."""
         if device == self._recorder.owner.device:
             return True
-        search = await self._recorder.link.ask(Unfinished(), UnfinishedReply)
+        search = await self._recorder.link.ask(Unfinished())
         return not search.inheriting and not search.unasked and device in await self._recorder.transact(_revoked)
 
     async def _end_forgotten(self, snapshots: Sequence[StoredSnapshot], needed: NeededData) -> list[StoredSnapshot]:

@@ -39,8 +39,8 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, identity_of
 from capsa.core.catalog.notes import read_attributes, with_packing
 from capsa.core.catalog.view import PathView
-from capsa.core.control.catalog import MembersSynced, SyncWithMembers
-from capsa.core.control.claims import BlocksRestored, RestoreBlocks
+from capsa.core.control.catalog import SyncWithMembers
+from capsa.core.control.claims import RestoreBlocks
 from capsa.core.copies.grades import Grade
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.files.pages import Kind, Shape
@@ -153,7 +153,7 @@ class Renewal:
         The newest catalog heads are fetched first, because a removal that explains the release may not have arrived
         yet.
         """
-        heard = await self._link.ask(SyncWithMembers(), MembersSynced)
+        heard = await self._link.ask(SyncWithMembers())
         contents = await self._files.catalog.contents()
         if heard.behind or contents.gaps or contents.awaited:
             return
@@ -239,5 +239,5 @@ async def _take_back(link: ControlClient, version: VersionEntry, shape: Shape) -
     is unavailable.
     """
     async for block in blocks_of(version.cap, link.fetch, shape):
-        if not (await link.ask(RestoreBlocks(version.claim, (block.block,)), BlocksRestored)).sizes[0]:
+        if not (await link.ask(RestoreBlocks(version.claim, (block.block,)))).sizes[0]:
             raise NotFoundError("A block of this version is lost, or no node that answers has it.")

@@ -22,7 +22,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, open_root
 from capsa.core.catalog.old_heads import LONGEST_STEP_SECONDS, by_device
 from capsa.core.catalog.view import PathView
-from capsa.core.control.catalog import FindOldHeads, FindReleased, ReleasedFound
+from capsa.core.control.catalog import FindOldHeads, FindReleased
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, OldHeads
 from capsa.core.text.times import rfc3339, show_moment
@@ -110,7 +110,7 @@ async def find_restorable_time(link: ControlClient, time: int, nodes: Sequence[N
 
 
 async def _ask_old_heads(link: ControlClient, before: int, nodes: Sequence[NodeId]) -> OldHeads:
-    return await link.ask(FindOldHeads(max(0, before), tuple(nodes)), OldHeads)
+    return await link.ask(FindOldHeads(max(0, before), tuple(nodes)))
 
 
 def _show_time(time: int) -> str:
@@ -134,7 +134,7 @@ async def find_released(link: ControlClient, claims: Iterable[ClaimId]) -> set[C
     """Ask all members which of the claims were released. A thief can release claims without changing the catalog."""
     released = set[ClaimId]()
     for some in batched(list(claims), LIST_MAX):
-        found = await link.ask(FindReleased(tuple(some), everywhere=True), ReleasedFound)
+        found = await link.ask(FindReleased(tuple(some), everywhere=True))
         released.update(some[index] for index in found.indexes)
     return released
 

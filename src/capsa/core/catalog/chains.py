@@ -21,7 +21,7 @@ from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import DeviceKey, OwnerKeys
 from capsa.core.members.features import FEATURES
 from capsa.core.members.statements import CHAIN_NAME, certify, sign_features
-from capsa.core.messages import Blob, Blobs, Count, Id, Ids, Message
+from capsa.core.messages import Blob, Blobs, Count, Done, Id, Ids, Message, Request
 from capsa.core.signatures import encode_signed
 
 CLOSED: Final = 2**62
@@ -204,10 +204,10 @@ def _branch_heads(heads: Sequence[Head]) -> tuple[Head, ...]:
     return tuple(dict.fromkeys((*tips, *(head for head in heads if head.ref in named))))
 
 
-class TellChain(Message, frozen=True, array_like=True):
+class TellChain(Request["ChainReply"], frozen=True, array_like=True):
     """Ask the local node for the device id under which this computer publishes its catalog.
 
-    That id changes after the catalog's history has forked. The reply is `ChainReply`.
+    That id changes after the catalog's history has forked.
     """
 
     code = 225
@@ -224,7 +224,7 @@ class ChainReply(Message, frozen=True, array_like=True):
     """The Unix time at which this computer last finished merging a fork of its catalog's history; 0 for never."""
 
 
-class ChangeChain(Message, frozen=True, array_like=True):
+class ChangeChain(Request[Done], frozen=True, array_like=True):
     """Tell the local node to switch to a new chain of catalog heads after a fork, or to close abandoned chains.
 
     The sender must hold the head lock. The reply is `Done`, once the change is durable.

@@ -1,4 +1,4 @@
-"""The messages between capsa's commands and the local node, over `control.sock`. `commands` lists them all.
+"""The messages between capsa's commands and the local node, over `control.sock`.
 
 docs/specifications/control-socket.md describes the socket itself.
 """

@@ -8,7 +8,7 @@ from msgspec import Meta
 
 from capsa.core.control.status import ContactLine
 from capsa.core.members.statements import ADDRESSES_MAX, Address
-from capsa.core.messages import Count, Message, Text
+from capsa.core.messages import Count, Message, Request, Text
 from capsa.core.pause import PauseReason
 
 HOST_LENGTH_MAX: Final = 240
@@ -18,7 +18,7 @@ _CONTACTS_MAX: Final = 16
 Percent: TypeAlias = Annotated[int, Meta(ge=0, le=100)]
 
 
-class SetRouter(Message, frozen=True, array_like=True):
+class SetRouter(Request["RouterSet"], frozen=True, array_like=True):
     """Turn port forwarding on the current router on or off, or set the node's public host name.
 
     A field that is None changes nothing. The node starts a new attempt to map its port, and replies with `RouterSet` at
@@ -40,8 +40,8 @@ class RouterSet(Message, frozen=True, array_like=True):
     allowed: Text
 
 
-class DescribeRouter(Message, frozen=True, array_like=True):
-    """Ask the local node for the state of port forwarding. The reply is `RouterReport`."""
+class DescribeRouter(Request["RouterReport"], frozen=True, array_like=True):
+    """Ask the local node for the state of port forwarding."""
 
     code = 262
     wait: bool = False
@@ -62,8 +62,8 @@ class RouterReport(Message, frozen=True, array_like=True):
     advice: Text
 
 
-class DialContacts(Message, frozen=True, array_like=True):
-    """Tell the local node to dial the nodes on a contact card and remember them. The reply is `ContactsDialled`."""
+class DialContacts(Request["ContactsDialled"], frozen=True, array_like=True):
+    """Tell the local node to dial the nodes on a contact card and remember them."""
 
     code = 264
     contacts: Annotated[tuple[ContactLine, ...], Meta(max_length=_CONTACTS_MAX)]
@@ -76,8 +76,8 @@ class ContactsDialled(Message, frozen=True, array_like=True):
     reached: Annotated[tuple[Text, ...], Meta(max_length=_CONTACTS_MAX)]
 
 
-class Adjust(Message, frozen=True, array_like=True):
-    """Change the running node's limits, or pause it. A field that is None changes nothing. The reply is `Adjusted`."""
+class Adjust(Request["Adjusted"], frozen=True, array_like=True):
+    """Change the running node's limits, or pause it. A field that is None changes nothing."""
 
     code = 266
     capacity: Count | None = None

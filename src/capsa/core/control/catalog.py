@@ -8,11 +8,25 @@ import msgspec
 from msgspec import Meta
 
 from capsa.core.members.named_nodes import NamedNodes
-from capsa.core.messages import Blob, Blobs, Claims16, Count, Id, Ids, Indexes, Message, Text
+from capsa.core.messages import (
+    Blob,
+    Blobs,
+    Claims16,
+    Count,
+    Done,
+    Got,
+    Id,
+    Ids,
+    Indexes,
+    Message,
+    OldHeads,
+    Request,
+    Text,
+)
 
 
-class SyncWithMembers(Message, frozen=True, array_like=True):
-    """Tell the local node to fetch the network's state from every reachable member. The reply is `MembersSynced`."""
+class SyncWithMembers(Request["MembersSynced"], frozen=True, array_like=True):
+    """Tell the local node to fetch the network's state from every reachable member."""
 
     code = 150
     after: Blob = b""
@@ -65,8 +79,8 @@ class MembersSynced(Message, frozen=True, array_like=True):
     """The owner's other computers that did not answer."""
 
 
-class Gather(Message, frozen=True, array_like=True):
-    """Tell the local node to fetch and cache any of these small blocks that it lacks. The reply is `Gathered`."""
+class Gather(Request["Gathered"], frozen=True, array_like=True):
+    """Tell the local node to fetch and cache any of these small blocks that it lacks."""
 
     code = 185
     ids: Ids
@@ -80,8 +94,8 @@ class Gathered(Message, frozen=True, array_like=True):
     lost: bool
 
 
-class DescribeDevice(Message, frozen=True, array_like=True):
-    """Ask the local node about one of the owner's devices and its catalog heads. The reply is `DeviceReport`."""
+class DescribeDevice(Request["DeviceReport"], frozen=True, array_like=True):
+    """Ask the local node about one of the owner's devices and its catalog heads."""
 
     code = 187
     device: Id
@@ -110,10 +124,10 @@ class DeviceReport(Message, frozen=True, array_like=True):
     """Whether the owner has accepted the loss of its newest catalog, so that readers wait for no offline member."""
 
 
-class FindReleased(Message, frozen=True, array_like=True):
+class FindReleased(Request["ReleasedFound"], frozen=True, array_like=True):
     """Ask the local node which of these claims (pins on blocks) the owner has ended, on any device.
 
-    With `everywhere`, the other nodes are asked for their releases (unpin records) first. The reply is `ReleasedFound`.
+    With `everywhere`, the other nodes are asked for their releases (unpin records) first.
     """
 
     code = 183
@@ -128,8 +142,8 @@ class ReleasedFound(Message, frozen=True, array_like=True):
     indexes: Indexes
 
 
-class FetchRemoteHeads(Message, frozen=True, array_like=True):
-    """Fetch the owner's catalog heads from other nodes only, as a new computer would. The reply is `RemoteHeads`."""
+class FetchRemoteHeads(Request["RemoteHeads"], frozen=True, array_like=True):
+    """Fetch the owner's catalog heads from other nodes only, as a new computer would."""
 
     code = 236
     after: Blob = b""
@@ -147,8 +161,8 @@ class RemoteHeads(Message, frozen=True, array_like=True):
     last: Blob = b""
 
 
-class FetchRemoteBlock(Message, frozen=True, array_like=True):
-    """Fetch a block from another reachable node, bypassing the local store. The reply is `Got`.
+class FetchRemoteBlock(Request[Got], frozen=True, array_like=True):
+    """Fetch a block from another reachable node, bypassing the local store.
 
     The block is not cached. `size` is its approximate size in bytes.
     """
@@ -158,8 +172,8 @@ class FetchRemoteBlock(Message, frozen=True, array_like=True):
     size: Count = 0
 
 
-class FetchTargetHeads(Message, frozen=True, array_like=True):
-    """Read the catalog heads from a target's newest state files, for a test restore. The reply is `RemoteHeads`.
+class FetchTargetHeads(Request[RemoteHeads], frozen=True, array_like=True):
+    """Read the catalog heads from a target's newest state files, for a test restore.
 
     `key` is the owner's `state_key`, which decrypts these files.
     """
@@ -173,21 +187,21 @@ class FetchTargetHeads(Message, frozen=True, array_like=True):
         return "FetchTargetHeads()"
 
 
-class FetchFromTarget(Message, frozen=True, array_like=True):
-    """Return a block from this target alone, and do not keep it. The reply is `Got`."""
+class FetchFromTarget(Request[Got], frozen=True, array_like=True):
+    """Return a block from this target alone, and do not keep it."""
 
     code = 311
     target: Text
     id: Id
 
 
-class EndDrill(Message, frozen=True, array_like=True):
-    """End a test restore by deleting the temporary indexes that `FetchFromTarget` built. The reply is `Done`."""
+class EndDrill(Request[Done], frozen=True, array_like=True):
+    """End a test restore by deleting the temporary indexes that `FetchFromTarget` built."""
 
     code = 312
 
 
-class FindOldHeads(Message, frozen=True, array_like=True):
+class FindOldHeads(Request[OldHeads], frozen=True, array_like=True):
     """Ask for the heads (root pointers) of the owner's catalogs as they were at the Unix time `before`.
 
     Each of the given nodes, by default every node, is sent `GetOldHeads`. The reply is one combined `OldHeads`.
@@ -198,7 +212,7 @@ class FindOldHeads(Message, frozen=True, array_like=True):
     nodes: Ids = ()
 
 
-class CheckExpiredHeads(Message, frozen=True, array_like=True):
+class CheckExpiredHeads(Request["ExpiredHeadsChecked"], frozen=True, array_like=True):
     """Ask whether other nodes or targets still have a catalog version older than the bin's retention period.
 
     `before` is the Unix time of the wanted version, and `nodes` are the nodes to ask, by default all. Catalog heads

@@ -6,9 +6,26 @@ from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
+from capsa.core.control.commands import Committed
+from capsa.core.control.status import HoldersReply
 from capsa.core.ids import CLAIM_ID_SIZE
 from capsa.core.members.named_nodes import NamedNodes
-from capsa.core.messages import LIST_MAX, Blob, Claim16, Claims16, Count, Counts, Id, Ids, Indexes, Message, Sizes, Text
+from capsa.core.messages import (
+    LIST_MAX,
+    Blob,
+    Claim16,
+    Claims16,
+    Count,
+    Counts,
+    Done,
+    Id,
+    Ids,
+    Indexes,
+    Message,
+    Request,
+    Sizes,
+    Text,
+)
 
 BATCH_SIZE: Final = 8
 """The length in bytes of the prefix that is shared by all claim ids created while making one snapshot."""
@@ -26,8 +43,8 @@ _Runs = Annotated[tuple[Annotated[int, Meta(ge=0, le=LIST_MAX)], ...], Meta(max_
 # --- snapshots, copies and moves
 
 
-class ListClaimBlocks(Message, frozen=True, array_like=True):
-    """Ask the local node which blocks some of its own claims cover. The reply is `ClaimBlocks`."""
+class ListClaimBlocks(Request["ClaimBlocks"], frozen=True, array_like=True):
+    """Ask the local node which blocks some of its own claims cover."""
 
     code = 230
     claims: Claims16
@@ -59,10 +76,10 @@ class ClaimBlocks(Message, frozen=True, array_like=True):
     """The indexes of the requested claims whose blocks cannot be listed completely now."""
 
 
-class Adopt(Message, frozen=True, array_like=True):
+class Adopt(Request[Committed], frozen=True, array_like=True):
     """Ask the local node to pin already stored blocks under new claims, and to collect their holders' receipts.
 
-    `part` is the signed list of the claims and their blocks. The reply is `Committed`. No block is sent to a node that
+    `part` is the signed list of the claims and their blocks. No block is sent to a node that
     has it, so each claim gets the existing copies of its file version, whichever device stored that version.
     """
 
@@ -79,8 +96,8 @@ class Adopt(Message, frozen=True, array_like=True):
     """
 
 
-class BatchClaims(Message, frozen=True, array_like=True):
-    """List the unreleased claims whose ids have a given prefix. The reply is `ClaimsOfBatch`.
+class BatchClaims(Request["ClaimsOfBatch"], frozen=True, array_like=True):
+    """List the unreleased claims whose ids have a given prefix.
 
     `after` is the last claim of the previous reply.
     """
@@ -99,7 +116,7 @@ class ClaimsOfBatch(Message, frozen=True, array_like=True):
     """In a reply to `SnapshotClaims`: for each claim, the index of its file version in the request."""
 
 
-class SnapshotClaims(Message, frozen=True, array_like=True):
+class SnapshotClaims(Request[ClaimsOfBatch], frozen=True, array_like=True):
     """Ask the local node for the claims (pins) with which snapshots keep certain file versions.
 
     The versions are given by their claims in the catalog, and by their root blocks.
@@ -124,8 +141,8 @@ class SnapshotClaims(Message, frozen=True, array_like=True):
 # --- reconciliation
 
 
-class ListClaims(Message, frozen=True, array_like=True):
-    """List this computer's unreleased claims, in pages. The reply is `ClaimList`."""
+class ListClaims(Request["ClaimList"], frozen=True, array_like=True):
+    """List this computer's unreleased claims, in pages."""
 
     code = 290
     after: Annotated[bytes, Meta(max_length=32)] = b""
@@ -147,8 +164,8 @@ class ClaimList(Message, frozen=True, array_like=True):
     """Whether the node is holding back releases. Other members may then still read a catalog that needs more claims."""
 
 
-class RepeatReleases(Message, frozen=True, array_like=True):
-    """Have the members fetch the owner's releases that they missed. The reply is `Done`."""
+class RepeatReleases(Request[Done], frozen=True, array_like=True):
+    """Have the members fetch the owner's releases that they missed."""
 
     code = 292
 
@@ -156,8 +173,8 @@ class RepeatReleases(Message, frozen=True, array_like=True):
 # --- the bin
 
 
-class LocateBlocks(Message, frozen=True, array_like=True):
-    """Ask where these blocks are now, claimed or not. The reply is `BlockLocations`."""
+class LocateBlocks(Request["BlockLocations"], frozen=True, array_like=True):
+    """Ask where these blocks are now, claimed or not."""
 
     code = 166
     ids: Ids
@@ -182,8 +199,8 @@ class BlockLocations(Message, frozen=True, array_like=True):
     silent_nodes: NamedNodes = ()
 
 
-class DescribeBin(Message, frozen=True, array_like=True):
-    """Ask whose blocks are in the local node's bin, or are about to enter it. The reply is `BinShares`."""
+class DescribeBin(Request["BinShares"], frozen=True, array_like=True):
+    """Ask whose blocks are in the local node's bin, or are about to enter it."""
 
     code = 176
 
@@ -204,18 +221,15 @@ class BinShares(Message, frozen=True, array_like=True):
     owners: Annotated[tuple[BinShare, ...], Meta(max_length=LIST_MAX)]
 
 
-class BinHolders(Message, frozen=True, array_like=True):
-    """Ask which nodes would have these blocks once this one has emptied its bin. The reply is `HoldersReply`."""
+class BinHolders(Request[HoldersReply], frozen=True, array_like=True):
+    """Ask which nodes would have these blocks once this one has emptied its bin."""
 
     code = 154
     ids: Ids
 
 
-class RestoreBlocks(Message, frozen=True, array_like=True):
-    """Restore blocks from the bin: verify them, fetch any that are not local, and keep all for a new claim.
-
-    The reply is `BlocksRestored`.
-    """
+class RestoreBlocks(Request["BlocksRestored"], frozen=True, array_like=True):
+    """Restore blocks from the bin: verify them, fetch any that are not local, and keep all for a new claim."""
 
     code = 168
     claim: Claim16

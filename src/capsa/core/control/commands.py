@@ -11,28 +11,12 @@ from typing import Annotated, Final
 
 from msgspec import Meta
 
-from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain
 from capsa.core.catalog.folds import MERGES_MAX, MergeProgress
 from capsa.core.control import (
-    adjustments,
     catalog,
-    claims,
-    copies,
-    members,
-    packs,
-    status,
-    target_bins,
-    target_writes,
-    targets,
-    visits,
 )
-from capsa.core.copies import grades
-from capsa.core.copies.departure import Leave, LeaveReply
-from capsa.core.copies.offload import Offload, OffloadReply, RoomReply, TellRoom
-from capsa.core.gossip.quorum import CheckQuorum, OverrideQuorum
 from capsa.core.members.choices import CopyRule
 from capsa.core.members.named_nodes import Away, NamedNodes
-from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.messages import (
     LIST_MAX,
     Blob,
@@ -41,21 +25,17 @@ from capsa.core.messages import (
     Claims16,
     Count,
     Counts,
+    Done,
     Got,
     GotSeveral,
     Id,
     Ids,
     Indexes,
     Message,
-    OldHeads,
-    Parts,
-    Replies,
+    Request,
     Sizes,
     Text,
-    kinds_of,
 )
-from capsa.core.peers.absences import Absent, AbsentReply
-from capsa.core.publications import ListPublications, PublicationList, Publish, PublishReply
 
 RELEASES_MAX: Final = 32
 """The maximum number of signed releases (requests to unpin data) that accompany one catalog commit."""
@@ -71,14 +51,8 @@ Secrets = Annotated[tuple[Annotated[bytes, Meta(max_length=48)], ...], Meta(max_
 # --- the node
 
 
-class Done(Message, frozen=True, array_like=True):
-    """An empty reply, which says that the request succeeded."""
-
-    code = 130
-
-
-class Greet(Message, frozen=True, array_like=True):
-    """Ask the local node for its identity and membership state. The reply is `Greeted`."""
+class Greet(Request["Greeted"], frozen=True, array_like=True):
+    """Ask the local node for its identity and membership state."""
 
     code = 100
     large: bool = False
@@ -127,8 +101,8 @@ class Greeted(Message, frozen=True, array_like=True):
         return CopyRule(self.copies, self.copies - self.raised_by, self.lowered)
 
 
-class PairSession(Message, frozen=True, array_like=True):
-    """Tell the node which session of its own process is this connection's other end. The reply is `Done`.
+class PairSession(Request[Done], frozen=True, array_like=True):
+    """Tell the node which session of its own process is this connection's other end.
 
     That session's `COMMIT_REQUESTS` may then bypass the socket (`capsa.node.control.shortcuts`).
     """
@@ -138,7 +112,7 @@ class PairSession(Message, frozen=True, array_like=True):
     """The identity of the sender's session object, as Python's `id` gives it."""
 
 
-class End(Message, frozen=True, array_like=True):
+class End(Request[Done], frozen=True, array_like=True):
     """Shut the node down cleanly, and restart it if `again` is true. The reply is `Done`, sent before it stops."""
 
     code = 205
@@ -148,8 +122,8 @@ class End(Message, frozen=True, array_like=True):
 # --- put
 
 
-class OpenPuts(Message, frozen=True, array_like=True):
-    """Register the start of some puts (uploads) with the local node. The reply is `PutsOpened`."""
+class OpenPuts(Request["PutsOpened"], frozen=True, array_like=True):
+    """Register the start of some puts (uploads) with the local node."""
 
     code = 106
     names: Ids
@@ -188,10 +162,10 @@ class Route(IntEnum):
     """
 
 
-class Offer(Message, frozen=True, array_like=True):
+class Offer(Request["Wanted"], frozen=True, array_like=True):
     """Ask the local node before an upload which of these blocks it needs, so that the others need not be sent.
 
-    `claim` is the id of the claim (pin) that is to keep the blocks. The reply is `Wanted`.
+    `claim` is the id of the claim (pin) that is to keep the blocks.
     """
 
     code = 149
@@ -220,7 +194,7 @@ class Wanted(Message, frozen=True, array_like=True):
     batch: Count = 1
 
 
-class StoreBlocks(Message, frozen=True, array_like=True):
+class StoreBlocks(Request["Kept"], frozen=True, array_like=True):
     """Store the blocks in the payload locally and on other nodes, provisionally until their claim is committed."""
 
     code = 102
@@ -248,11 +222,11 @@ class Kept(Message, frozen=True, array_like=True):
     """The number of blocks of a large file to send in one message from now on."""
 
 
-class Commit(Message, frozen=True, array_like=True):
+class Commit(Request["Committed"], frozen=True, array_like=True):
     """Have the node get all wanted holders' confirmations (receipts) that they store a signed list of blocks.
 
     `part` is that list, a claim part. If `wait` is false, the node replies at once and collects the receipts in the
-    background. The reply is `Committed`.
+    background.
     """
 
     code = 104
@@ -270,8 +244,8 @@ class Committed(Message, frozen=True, array_like=True):
     durable: Counts
 
 
-class CommitBlocks(Message, frozen=True, array_like=True):
-    """Do the work of `StoreBlocks` and `Commit` in one request. The reply is `BlocksCommitted`.
+class CommitBlocks(Request["BlocksCommitted"], frozen=True, array_like=True):
+    """Do the work of `StoreBlocks` and `Commit` in one request.
 
     The payload has each block of the claim part `part` once, in the part's order.
     """
@@ -290,8 +264,8 @@ class BlocksCommitted(Message, frozen=True, array_like=True):
     """The positions in the payload of the blocks that the local store did not have before."""
 
 
-class Stage(Message, frozen=True, array_like=True):
-    """Make sure that another node has each of these blocks, before they are claimed. The reply is `Staged`.
+class Stage(Request["Staged"], frozen=True, array_like=True):
+    """Make sure that another node has each of these blocks, before they are claimed.
 
     Blocks that no other node has are sent to the given number of nodes, which keep them provisionally for the claim.
     """
@@ -309,18 +283,18 @@ class Staged(Message, frozen=True, array_like=True):
     complete: bool
 
 
-class ForgetPuts(Message, frozen=True, array_like=True):
+class ForgetPuts(Request[Done], frozen=True, array_like=True):
     """Abandon unfinished puts (uploads) that cannot be resumed with the same content, and release their claim ids.
 
-    `names` has the keyed hashes of their stored paths. The reply is `Done`.
+    `names` has the keyed hashes of their stored paths.
     """
 
     code = 108
     names: Ids
 
 
-class StalePuts(Message, frozen=True, array_like=True):
-    """Ask which claim ids of unfinished puts are due for release. The reply is `PutsStale`.
+class StalePuts(Request["PutsStale"], frozen=True, array_like=True):
+    """Ask which claim ids of unfinished puts are due for release.
 
     If `claims` is given, only these are considered. A command uses this to abandon its own open puts.
     """
@@ -337,8 +311,8 @@ class PutsStale(Message, frozen=True, array_like=True):
 # --- fingerprints of unchanged files
 
 
-class Recall(Message, frozen=True, array_like=True):
-    """Ask the local node which files are unchanged since their last put. The reply is `Recalled`."""
+class Recall(Request["Recalled"], frozen=True, array_like=True):
+    """Ask the local node which files are unchanged since their last put."""
 
     code = 140
     names: Ids
@@ -356,11 +330,11 @@ class Recalled(Message, frozen=True, array_like=True):
     """Whether the node has no stamp of any file. This is only reported for a request without names."""
 
 
-class Remember(Message, frozen=True, array_like=True):
+class Remember(Request[Done], frozen=True, array_like=True):
     """Have the node save the files' metadata hashes, by which a later put detects unchanged files.
 
     `names` has the keyed hashes of the stored paths, and `stamps` has the metadata hashes, which replace any earlier
-    ones. The reply is `Done`.
+    ones.
     """
 
     code = 142
@@ -368,8 +342,8 @@ class Remember(Message, frozen=True, array_like=True):
     stamps: Ids
 
 
-class ForgetFiles(Message, frozen=True, array_like=True):
-    """Delete the change-detection fingerprints of files that are no longer stored. The reply is `Done`."""
+class ForgetFiles(Request[Done], frozen=True, array_like=True):
+    """Delete the change-detection fingerprints of files that are no longer stored."""
 
     code = 147
     names: Ids
@@ -378,8 +352,8 @@ class ForgetFiles(Message, frozen=True, array_like=True):
 # --- get
 
 
-class Fetch(Message, frozen=True, array_like=True):
-    """Get one block from the local store or from a holder, verified against its id. The reply is `Got`."""
+class Fetch(Request[Got], frozen=True, array_like=True):
+    """Get one block from the local store or from a holder, verified against its id."""
 
     code = 113
     id: Id
@@ -394,11 +368,8 @@ class Fetch(Message, frozen=True, array_like=True):
     """Whether to leave out the nodes that count as gone, instead of waiting for a dial to each."""
 
 
-class FetchSeveral(Message, frozen=True, array_like=True):
-    """Get those of several blocks that the local store or a holder provides at once.
-
-    The reply is `GotSeveral`.
-    """
+class FetchSeveral(Request[GotSeveral], frozen=True, array_like=True):
+    """Get those of several blocks that the local store or a holder provides at once."""
 
     code = 148
     ids: Ids
@@ -409,7 +380,7 @@ class FetchSeveral(Message, frozen=True, array_like=True):
 # --- heads
 
 
-class Heads(Message, frozen=True, array_like=True):
+class Heads(Request["HeadsReply"], frozen=True, array_like=True):
     """Ask for the newest known catalog head of each of the owner's devices. `after` is the pagination cursor."""
 
     code = 119
@@ -438,7 +409,7 @@ class HeadsReply(Message, frozen=True, array_like=True):
     """The newer heads that are known to exist, except those of revoked devices whose loss was acknowledged."""
 
 
-class TakeHeadLock(Message, frozen=True, array_like=True):
+class TakeHeadLock(Request["HeadLockTaken"], frozen=True, array_like=True):
     """Wait for the exclusive lock to sign this computer's next catalog head. Closing the connection releases it."""
 
     code = 114
@@ -481,11 +452,11 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     """As in `HeadsReply`."""
 
 
-class FreeHeadLock(Message, frozen=True, array_like=True):
+class FreeHeadLock(Request[Done], frozen=True, array_like=True):
     code = 116
 
 
-class PublishHead(Message, frozen=True, array_like=True):
+class PublishHead(Request["HeadPublished"], frozen=True, array_like=True):
     """Commit a new version of the catalog: store its head (signed root pointer), and send that to all members.
 
     `closes` has the claim ids of the puts (uploads) that this commit finishes.
@@ -535,23 +506,23 @@ class HeadPublished(Message, frozen=True, array_like=True):
 # --- claims and their copies
 
 
-class Copies(Message, frozen=True, array_like=True):
-    """Ask how many durable copies these claims have, as last known. The reply is `CopiesReply`."""
+class Copies(Request["CopiesReply"], frozen=True, array_like=True):
+    """Ask how many durable copies these claims have, as last known."""
 
     code = 111
     claims: Claims16
 
 
-class CopiesWithout(Message, frozen=True, array_like=True):
-    """Ask how many copies these claims would have if some nodes were lost for good. The reply is `CopiesReply`."""
+class CopiesWithout(Request["CopiesReply"], frozen=True, array_like=True):
+    """Ask how many copies these claims would have if some nodes were lost for good."""
 
     code = 170
     claims: Claims16
     nodes: Ids
 
 
-class CountWatched(Message, frozen=True, array_like=True):
-    """Ask how many copies some claims of the owner's other computers have. The reply is `CopiesReply`.
+class CountWatched(Request["CopiesReply"], frozen=True, array_like=True):
+    """Ask how many copies some claims of the owner's other computers have.
 
     The node first asks the members, if its information is due for a refresh.
     """
@@ -585,33 +556,30 @@ class CopiesReply(Message, frozen=True, array_like=True):
     """
 
 
-class ScheduleRelease(Message, frozen=True, array_like=True):
-    """Release these claims in some days, once the claim that replaces each (`successors`) has all wanted copies.
-
-    The reply is `Done`.
-    """
+class ScheduleRelease(Request[Done], frozen=True, array_like=True):
+    """Release these claims in some days, once the claim that replaces each (`successors`) has all wanted copies."""
 
     code = 143
     claims: Claims16
     successors: Claims16
 
 
-class CancelRelease(Message, frozen=True, array_like=True):
-    """Cancel the scheduled release of these claims, because the catalog still needs their data. The reply is `Done`."""
+class CancelRelease(Request[Done], frozen=True, array_like=True):
+    """Cancel the scheduled release of these claims, because the catalog still needs their data."""
 
     code = 144
     claims: Claims16
 
 
-class EndClaims(Message, frozen=True, array_like=True):
-    """Unpin data: have the node store a signed release of claims, and send it to all holders. The reply is `Done`."""
+class EndClaims(Request[Done], frozen=True, array_like=True):
+    """Unpin data: have the node store a signed release of claims, and send it to all holders."""
 
     code = 121
     release: Blob
 
 
-class EmptyBin(Message, frozen=True, array_like=True):
-    """Delete all blocks that no claim keeps, in the bin or not, and free their space. The reply is `BinEmptied`.
+class EmptyBin(Request["BinEmptied"], frozen=True, array_like=True):
+    """Delete all blocks that no claim keeps, in the bin or not, and free their space.
 
     This includes the blocks of unfinished puts that no command is working on; such a put must start again. Blocks that
     were ever retained stay until other nodes confirm this node's clock.
@@ -637,8 +605,8 @@ class BinEmptied(Message, frozen=True, array_like=True):
 # --- the keyring
 
 
-class KeepKeys(Message, frozen=True, array_like=True):
-    """Have the node keep the owner's master secret in memory for a time, like ssh-agent. The reply is `KeysKept`."""
+class KeepKeys(Request["KeysKept"], frozen=True, array_like=True):
+    """Have the node keep the owner's master secret in memory for a time, like ssh-agent."""
 
     code = 131
     entropy: Id
@@ -648,14 +616,14 @@ class KeepKeys(Message, frozen=True, array_like=True):
         return f"KeepKeys(seconds={self.seconds})"
 
 
-class DropKeys(Message, frozen=True, array_like=True):
-    """Lock the keys: have the node forget the owner's master secret. The reply is `Done`."""
+class DropKeys(Request[Done], frozen=True, array_like=True):
+    """Lock the keys: have the node forget the owner's master secret."""
 
     code = 132
 
 
-class TakeKeys(Message, frozen=True, array_like=True):
-    """Ask the node for the owner's master secret, if it keeps that unlocked. The reply is `KeysTaken`."""
+class TakeKeys(Request["KeysTaken"], frozen=True, array_like=True):
+    """Ask the node for the owner's master secret, if it keeps that unlocked."""
 
     code = 133
 
@@ -670,8 +638,8 @@ class KeysTaken(Message, frozen=True, array_like=True):
         return "KeysTaken()"
 
 
-class AreKeysKept(Message, frozen=True, array_like=True):
-    """Ask how much longer the node keeps the owner's keys unlocked. The reply is `KeysKept`."""
+class AreKeysKept(Request["KeysKept"], frozen=True, array_like=True):
+    """Ask how much longer the node keeps the owner's keys unlocked."""
 
     code = 135
 
@@ -685,121 +653,3 @@ class KeysKept(Message, frozen=True, array_like=True):
 
 COMMIT_REQUESTS: Final = frozenset((TakeHeadLock, OpenPuts, CommitBlocks, PublishHead, FreeHeadLock))
 """The requests of a small commit. Their replies have no payload."""
-
-_REPLIES: Replies = {
-    PairSession: Done,
-    Greet: Greeted,
-    End: Done,
-    OpenPuts: PutsOpened,
-    Offer: Wanted,
-    StoreBlocks: Kept,
-    Commit: Committed,
-    CommitBlocks: BlocksCommitted,
-    Stage: Staged,
-    ForgetPuts: Done,
-    StalePuts: PutsStale,
-    Recall: Recalled,
-    Remember: Done,
-    ForgetFiles: Done,
-    Fetch: Got,
-    FetchSeveral: GotSeveral,
-    Heads: HeadsReply,
-    TakeHeadLock: HeadLockTaken,
-    FreeHeadLock: Done,
-    PublishHead: HeadPublished,
-    Copies: CopiesReply,
-    CopiesWithout: CopiesReply,
-    CountWatched: CopiesReply,
-    ScheduleRelease: Done,
-    CancelRelease: Done,
-    EndClaims: Done,
-    EmptyBin: BinEmptied,
-    KeepKeys: KeysKept,
-    DropKeys: Done,
-    TakeKeys: KeysTaken,
-    AreKeysKept: KeysKept,
-    adjustments.SetRouter: adjustments.RouterSet,
-    adjustments.DescribeRouter: adjustments.RouterReport,
-    adjustments.DialContacts: adjustments.ContactsDialled,
-    adjustments.Adjust: adjustments.Adjusted,
-    catalog.SyncWithMembers: catalog.MembersSynced,
-    catalog.FetchRemoteHeads: catalog.RemoteHeads,
-    catalog.FetchRemoteBlock: Got,
-    catalog.Gather: catalog.Gathered,
-    catalog.DescribeDevice: catalog.DeviceReport,
-    CheckQuorum: Done,
-    OverrideQuorum: Done,
-    catalog.FindReleased: catalog.ReleasedFound,
-    catalog.FindOldHeads: OldHeads,
-    catalog.CheckExpiredHeads: catalog.ExpiredHeadsChecked,
-    claims.DescribeBin: claims.BinShares,
-    claims.ListClaimBlocks: claims.ClaimBlocks,
-    claims.Adopt: Committed,
-    claims.BatchClaims: claims.ClaimsOfBatch,
-    claims.SnapshotClaims: claims.ClaimsOfBatch,
-    claims.ListClaims: claims.ClaimList,
-    claims.RepeatReleases: Done,
-    claims.LocateBlocks: claims.BlockLocations,
-    claims.BinHolders: status.HoldersReply,
-    claims.RestoreBlocks: claims.BlocksRestored,
-    copies.Verify: copies.Verified,
-    copies.VerifyBlocks: copies.Verified,
-    copies.Repairs: copies.RepairsReply,
-    copies.Evict: copies.Evicted,
-    copies.FindLastCopies: copies.LastCopiesFound,
-    copies.Rescue: copies.Rescued,
-    copies.ListStranded: copies.Stranded,
-    copies.StopCountingCopies: Done,
-    members.PublishStatements: members.StatementsPublished,
-    members.ListStatements: members.StatementList,
-    status.Status: status.StatusReply,
-    status.MaintenanceStatus: status.MaintenanceStatusReply,
-    status.Unfinished: status.UnfinishedReply,
-    status.DescribeStanding: status.Standing,
-    status.Examine: status.Examined,
-    status.Peers: status.PeersReply,
-    status.Contacts: status.ContactsReply,
-    status.Holders: status.HoldersReply,
-    status.Transfers: status.TransfersReply,
-    status.Balance: status.BalanceReply,
-    status.Probe: status.Probed,
-    status.ProbeAddresses: status.AddressesProbed,
-    packs.CheckFormats: packs.AllowedFormats,
-    packs.FindPieces: packs.PiecesFound,
-    packs.NotePieces: Done,
-    packs.ForgetPieces: Done,
-    visits.ListOnlineNodes: visits.Presence,
-    visits.ListOutages: visits.Outages,
-    visits.ListPartsAt: Parts,
-    visits.FetchPartAt: Got,
-    visits.FetchOnline: Got,
-    TellChain: ChainReply,
-    ChangeChain: Done,
-    Leave: LeaveReply,
-    Offload: OffloadReply,
-    TellRoom: RoomReply,
-    ChangeSecret: SecretChanged,
-    Absent: AbsentReply,
-    ListPublications: PublicationList,
-    Publish: PublishReply,
-    grades.SummarizeGrades: grades.GradeSummary,
-    grades.GradeClaims: grades.Grades,
-    grades.KeepCount: Done,
-    grades.AcknowledgeCatalogs: Done,
-    catalog.FetchTargetHeads: catalog.RemoteHeads,
-    catalog.FetchFromTarget: Got,
-    catalog.EndDrill: Done,
-    target_bins.DescribeTargetBin: target_bins.TargetBin,
-    target_writes.HoldOnTarget: target_writes.HeldOnTarget,
-    targets.ListTargets: targets.Targets,
-    targets.AddTarget: targets.TargetAdded,
-    targets.WorkOnTarget: targets.TargetWork,
-    targets.DescribeWaits: targets.Waits,
-    targets.RelyOnTarget: Done,
-    targets.AcknowledgeCorrections: Done,
-    targets.RemovalsCopied: Done,
-    targets.ListHeldBack: targets.HeldBack,
-    targets.ReleaseOnTarget: Done,
-    targets.ListSoleClaims: targets.SoleClaims,
-}
-COMMAND_MESSAGES = kinds_of(_REPLIES)

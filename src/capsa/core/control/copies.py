@@ -7,13 +7,13 @@ from typing import Annotated, Final
 from msgspec import Meta, Struct
 
 from capsa.core.members.named_nodes import Away
-from capsa.core.messages import LIST_MAX, Claims16, Count, Id, Ids, Message, Text
+from capsa.core.messages import LIST_MAX, Claims16, Count, Done, Id, Ids, Message, Request, Text
 
 DEEP_MAX: Final = 16
 """The maximum number of blocks in one `VerifyBlocks` request that reads whole blocks of unknown size."""
 
 
-class Verify(Message, frozen=True, array_like=True):
+class Verify(Request["Verified"], frozen=True, array_like=True):
     """Have the holders prove that they store the blocks of some claims that this computer made or inherited.
 
     Each reply, `Verified`, covers some of the blocks, and has the position at which the next request continues.
@@ -70,7 +70,7 @@ class Verified(Message, frozen=True, array_like=True):
     """The nodes that should have some of the blocks, but do not answer."""
 
 
-class VerifyBlocks(Message, frozen=True, array_like=True):
+class VerifyBlocks(Request[Verified], frozen=True, array_like=True):
     """Verify the copies of blocks that another of the owner's devices stored, by asking all nodes for them.
 
     The reply is `Verified`. If `deep` is true, a request has at most `DEEP_MAX` blocks.
@@ -87,8 +87,8 @@ class VerifyBlocks(Message, frozen=True, array_like=True):
     """The ids of the claims (pins) on the blocks to verify. They let the node report which holders are offline."""
 
 
-class Repairs(Message, frozen=True, array_like=True):
-    """Ask whether the repairs that a verification requested are still running. The reply is `RepairsReply`."""
+class Repairs(Request["RepairsReply"], frozen=True, array_like=True):
+    """Ask whether the repairs that a verification requested are still running."""
 
     code = 193
 
@@ -101,10 +101,10 @@ class RepairsReply(Message, frozen=True, array_like=True):
     takers: Count
 
 
-class Evict(Message, frozen=True, array_like=True):
+class Evict(Request["Evicted"], frozen=True, array_like=True):
     """Stop storing data for these owners, and move their blocks to other nodes. `undo` lifts the eviction.
 
-    Without owners, nothing changes. The reply is `Evicted`.
+    Without owners, nothing changes.
     """
 
     code = 180
@@ -129,8 +129,8 @@ class Evicted(Message, frozen=True, array_like=True):
     """The evicted owners of whom some blocks could not be moved in the last attempt."""
 
 
-class FindLastCopies(Message, frozen=True, array_like=True):
-    """Ask how much of other members' data exists only on the given nodes. The reply is `LastCopiesFound`.
+class FindLastCopies(Request["LastCopiesFound"], frozen=True, array_like=True):
+    """Ask how much of other members' data exists only on the given nodes.
 
     A copy elsewhere counts only if its node proves it. If `owners` is empty, all other members are checked.
     """
@@ -149,8 +149,8 @@ class LastCopiesFound(Message, frozen=True, array_like=True):
     """Whether the search was complete. It is not if one of the nodes did not answer, or the time ran out."""
 
 
-class Rescue(Message, frozen=True, array_like=True):
-    """Download those of the owner's blocks that exist only on the given nodes. The reply is `Rescued`."""
+class Rescue(Request["Rescued"], frozen=True, array_like=True):
+    """Download those of the owner's blocks that exist only on the given nodes."""
 
     code = 212
     nodes: Ids
@@ -172,7 +172,7 @@ class Rescued(Message, frozen=True, array_like=True):
     after: Annotated[bytes, Meta(max_length=32)] = b""
 
 
-class ListStranded(Message, frozen=True, array_like=True):
+class ListStranded(Request["Stranded"], frozen=True, array_like=True):
     """List the claims inherited from revoked computers that have a block which no node stores.
 
     Each reply, `Stranded`, covers the next claim part after the digest `after`.
@@ -194,10 +194,10 @@ class Stranded(Message, frozen=True, array_like=True):
     claims: Claims16 = ()
 
 
-class StopCountingCopies(Message, frozen=True, array_like=True):
+class StopCountingCopies(Request[Done], frozen=True, array_like=True):
     """Ask the node to stop tracking the replication of claims (pins) whose data is beyond repair and unneeded.
 
-    The claims are not released. The reply is `Done`.
+    The claims are not released.
     """
 
     code = 246

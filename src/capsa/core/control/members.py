@@ -6,7 +6,7 @@ from typing import Annotated, Final, TypeAlias
 
 from msgspec import Meta
 
-from capsa.core.messages import Blob, Blobs, Count, Message
+from capsa.core.messages import Blob, Blobs, Count, Message, Request
 
 PUBLISHED_MAX: Final = 64
 """The maximum number of membership statements in one `PublishStatements` request."""
@@ -14,7 +14,7 @@ PUBLISHED_MAX: Final = 64
 Digest: TypeAlias = Annotated[bytes, Meta(max_length=32)]
 
 
-class PublishStatements(Message, frozen=True, array_like=True):
+class PublishStatements(Request["StatementsPublished"], frozen=True, array_like=True):
     """Durably store membership statements that the owner signed, and send them to all connected members at once.
 
     The reply is `StatementsPublished`. Repeating the request only sends the statements again.
@@ -31,7 +31,7 @@ class StatementsPublished(Message, frozen=True, array_like=True):
     told: Count
 
 
-class ListStatements(Message, frozen=True, array_like=True):
+class ListStatements(Request["StatementList"], frozen=True, array_like=True):
     """List all membership statements that the node knows, sorted by digest. `after` is the pagination cursor."""
 
     code = 208

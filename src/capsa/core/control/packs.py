@@ -6,15 +6,15 @@ from typing import Annotated, TypeAlias
 
 from msgspec import Meta
 
-from capsa.core.messages import LIST_MAX, Count, Message
+from capsa.core.messages import LIST_MAX, Count, Done, Message, Request
 
 PIECE_NAME_SIZE = 16
 _Names: TypeAlias = Annotated[tuple[Annotated[bytes, Meta(max_length=PIECE_NAME_SIZE)], ...], Meta(max_length=LIST_MAX)]
 _Values: TypeAlias = Annotated[tuple[Annotated[bytes, Meta(max_length=200)], ...], Meta(max_length=LIST_MAX)]
 
 
-class CheckFormats(Message, frozen=True, array_like=True):
-    """Ask whether the node's settings allow packs and compact catalog pages. The reply is `AllowedFormats`."""
+class CheckFormats(Request["AllowedFormats"], frozen=True, array_like=True):
+    """Ask whether the node's settings allow packs and compact catalog pages."""
 
     code = 195
 
@@ -28,8 +28,8 @@ class AllowedFormats(Message, frozen=True, array_like=True):
     """The same as `for_owner`. Only a command of the previous release tells the two apart."""
 
 
-class FindPieces(Message, frozen=True, array_like=True):
-    """Ask the local deduplication index where the blobs with these keyed hashes are. The reply is `PiecesFound`."""
+class FindPieces(Request["PiecesFound"], frozen=True, array_like=True):
+    """Ask the local deduplication index where the blobs with these keyed hashes are."""
 
     code = 197
     names: _Names
@@ -42,16 +42,16 @@ class PiecesFound(Message, frozen=True, array_like=True):
     values: _Values
 
 
-class NotePieces(Message, frozen=True, array_like=True):
-    """Add or replace entries in the deduplication index, as far as disk space allows. The reply is `Done`."""
+class NotePieces(Request[Done], frozen=True, array_like=True):
+    """Add or replace entries in the deduplication index, as far as disk space allows."""
 
     code = 199
     names: _Names
     values: _Values
 
 
-class ForgetPieces(Message, frozen=True, array_like=True):
-    """Clear the deduplication index if it has more than `rows_max` rows. The reply is `Done`."""
+class ForgetPieces(Request[Done], frozen=True, array_like=True):
+    """Clear the deduplication index if it has more than `rows_max` rows."""
 
     code = 202
     rows_max: Count

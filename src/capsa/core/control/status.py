@@ -10,7 +10,7 @@ from msgspec import Meta
 from capsa.core.bucket.budget import Budget, Usage
 from capsa.core.copies.grades import SHORT_LINES_MAX, ShortLine
 from capsa.core.members.named_nodes import Away, NamedNodes
-from capsa.core.messages import Blob, Count, Id, Ids, Indexes, Message, Text
+from capsa.core.messages import Blob, Count, Id, Ids, Indexes, Message, Request, Text
 
 MISPLACED: Final = "was deleted, moved or replaced while the node ran"
 """The text in a node's failure report for a file of the data directory that a restart would not find."""
@@ -19,7 +19,7 @@ PROBED_ADDRESSES_MAX: Final = 256
 Addresses: TypeAlias = Annotated[tuple[Text, ...], Meta(max_length=16)]
 
 
-class Holders(Message, frozen=True, array_like=True):
+class Holders(Request["HoldersReply"], frozen=True, array_like=True):
     """Ask which nodes can prove now that they store these blocks. If `here_only` is true, no other node is asked."""
 
     code = 122
@@ -45,7 +45,7 @@ class HoldersReply(Message, frozen=True, array_like=True):
     """The members that were offline or did not answer in time."""
 
 
-class Contacts(Message, frozen=True, array_like=True):
+class Contacts(Request["ContactsReply"], frozen=True, array_like=True):
     """Ask for members to put on a contact card."""
 
     code = 124
@@ -63,7 +63,7 @@ class ContactsReply(Message, frozen=True, array_like=True):
     founding: Blob
 
 
-class Peers(Message, frozen=True, array_like=True):
+class Peers(Request["PeersReply"], frozen=True, array_like=True):
     """Ask for the nodes of the network, as this one sees them: itself first, then the others by id.
 
     `after` is the last node of the page before; empty for the first page.
@@ -96,8 +96,8 @@ class PeersReply(Message, frozen=True, array_like=True):
     more: bool = False
 
 
-class Status(Message, frozen=True, array_like=True):
-    """Ask for the state of the local node and of its network. The reply is `StatusReply`."""
+class Status(Request["StatusReply"], frozen=True, array_like=True):
+    """Ask for the state of the local node and of its network."""
 
     code = 128
 
@@ -196,7 +196,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     """The nodes that are refused until their capsa is upgraded."""
 
 
-class DescribeStanding(Message, frozen=True, array_like=True):
+class DescribeStanding(Request["Standing"], frozen=True, array_like=True):
     """Ask whether the local node is fit to serve programs. The reply is `Standing`, and needs no disk.
 
     With `wait`, a node whose owner has other computers first finishes its initial gossip exchanges. With `brief`,
@@ -227,8 +227,8 @@ class Standing(Message, frozen=True, array_like=True):
     """Whether the node requires a quorum, and the hosts that are online are none."""
 
 
-class Examine(Message, frozen=True, array_like=True):
-    """Ask the local node for the diagnostic details that `capsa doctor` needs. The reply is `Examined`."""
+class Examine(Request["Examined"], frozen=True, array_like=True):
+    """Ask the local node for the diagnostic details that `capsa doctor` needs."""
 
     code = 155
 
@@ -255,7 +255,7 @@ class Examined(Message, frozen=True, array_like=True):
     """Whether the store's bucket has versioning turned on."""
 
 
-class Probe(Message, frozen=True, array_like=True):
+class Probe(Request["Probed"], frozen=True, array_like=True):
     """Have the local node dial an address, and check that the given node, possibly itself, answers there."""
 
     code = 157
@@ -271,8 +271,8 @@ class Probed(Message, frozen=True, array_like=True):
     detail: Text
 
 
-class Transfers(Message, frozen=True, array_like=True):
-    """Ask for the total traffic with each node, from which the caller computes rates. The reply is `TransfersReply`."""
+class Transfers(Request["TransfersReply"], frozen=True, array_like=True):
+    """Ask for the total traffic with each node, from which the caller computes rates."""
 
     code = 160
 
@@ -304,7 +304,7 @@ class TransfersReply(Message, frozen=True, array_like=True):
     nodes: Annotated[tuple[NodeTransfers, ...], Meta(max_length=1024)]
 
 
-class Unfinished(Message, frozen=True, array_like=True):
+class Unfinished(Request["UnfinishedReply"], frozen=True, array_like=True):
     """Ask the local node for its outstanding work: copies still to make, and lost data still to download."""
 
     code = 162
@@ -329,7 +329,7 @@ class UnfinishedReply(Message, frozen=True, array_like=True):
     """Whether the node was restored from a disk image, and is asking the members for the claims that it made later."""
 
 
-class Balance(Message, frozen=True, array_like=True):
+class Balance(Request["BalanceReply"], frozen=True, array_like=True):
     """Ask how much this node stores for each other member, and how much each of them stores for this node's owner."""
 
     code = 171
@@ -360,8 +360,8 @@ class BalanceReply(Message, frozen=True, array_like=True):
     own: BalanceLine
 
 
-class MaintenanceStatus(Message, frozen=True, array_like=True):
-    """Ask for the state of the store's garbage collection and scrubbing. The reply is `MaintenanceStatusReply`."""
+class MaintenanceStatus(Request["MaintenanceStatusReply"], frozen=True, array_like=True):
+    """Ask for the state of the store's garbage collection and scrubbing."""
 
     code = 164
 
@@ -382,8 +382,8 @@ class MaintenanceStatusReply(Message, frozen=True, array_like=True):
     scrub_damaged: Count
 
 
-class ProbeAddresses(Message, frozen=True, array_like=True):
-    """Try all addresses of the other members' nodes, for a few seconds. The reply is `AddressesProbed`."""
+class ProbeAddresses(Request["AddressesProbed"], frozen=True, array_like=True):
+    """Try all addresses of the other members' nodes, for a few seconds."""
 
     code = 200
 

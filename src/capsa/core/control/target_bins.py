@@ -6,11 +6,11 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from capsa.core.messages import Claims16, Count, Indexes, Message, Text
+from capsa.core.messages import Claims16, Count, Indexes, Message, Request, Text
 
 
-class DescribeTargetBin(Message, frozen=True, array_like=True):
-    """Ask what emptying a backup target's bin (trash) would delete, without writing. The reply is `TargetBin`."""
+class DescribeTargetBin(Request["TargetBin"], frozen=True, array_like=True):
+    """Ask what emptying a backup target's bin (trash) would delete, without writing."""
 
     code = 320
     id: Text

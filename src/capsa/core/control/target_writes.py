@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from capsa.core.ids import CLAIM_ID_SIZE
-from capsa.core.messages import Claim16, Ids, Message, Text
+from capsa.core.messages import Claim16, Ids, Message, Request, Text
 
 
-class HoldOnTarget(Message, frozen=True, array_like=True):
+class HoldOnTarget(Request["HeldOnTarget"], frozen=True, array_like=True):
     """Ask the node to copy newly written data to a backup target on another disk, so that it has a second copy.
 
-    The target stands in for the nodes of other members. The reply is `HeldOnTarget`.
+    The target stands in for the nodes of other members.
     """
 
     code = 330

@@ -8,7 +8,7 @@ from typing import Annotated, Final
 from msgspec import Meta, Struct
 
 from capsa.core.copies import grades
-from capsa.core.messages import Blob, Blobs, Claim16, Claims16, Count, Id, Message, Text
+from capsa.core.messages import Blob, Blobs, Claim16, Claims16, Count, Done, Id, Message, Request, Text
 from capsa.core.target_kinds import TargetKind, kind_of
 
 TARGETS_MAX: Final = grades.TARGETS_MAX
@@ -165,8 +165,8 @@ class TargetLine(Struct, frozen=True, array_like=True):
         return max(self.updated, self.listed or 0)
 
 
-class ListTargets(Message, frozen=True, array_like=True):
-    """Ask for the targets. With `look`, the node first looks which disks are plugged in. The reply is `Targets`."""
+class ListTargets(Request["Targets"], frozen=True, array_like=True):
+    """Ask for the targets. With `look`, the node first looks which disks are plugged in."""
 
     code = 300
     look: bool = False
@@ -177,8 +177,8 @@ class Targets(Message, frozen=True, array_like=True):
     lines: Annotated[tuple[TargetLine, ...], Meta(max_length=TARGETS_MAX)]
 
 
-class AddTarget(Message, frozen=True, array_like=True):
-    """Use the target at an address from now on, and create it if there is none. The reply is `TargetAdded`."""
+class AddTarget(Request["TargetAdded"], frozen=True, array_like=True):
+    """Use the target at an address from now on, and create it if there is none."""
 
     code = 302
     address: TargetAddress
@@ -242,7 +242,7 @@ class Task(IntEnum):
         return self in (Task.DROP_UNLISTED, Task.EMPTY)
 
 
-class WorkOnTarget(Message, frozen=True, array_like=True):
+class WorkOnTarget(Request["TargetWork"], frozen=True, array_like=True):
     """Start a task on a target, or poll its progress. The reply is `TargetWork`, or the task's error."""
 
     code = 304
@@ -294,12 +294,12 @@ class TargetWork(Message, array_like=True, frozen=True):
     """Whether a target's update skipped data of a computer that this one recovered from, since it was found nowhere."""
 
 
-class RelyOnTarget(Message, frozen=True, array_like=True):
+class RelyOnTarget(Request[Done], frozen=True, array_like=True):
     """Let a backup complete the target `id` from the source files, without the other targets.
 
     The node treats blocks that exist only on other targets as lost, so that the backup reads their files again.
 
-    This lasts until the connection closes, or until the message is sent again with `lacks`. The reply is `Done`.
+    This lasts until the connection closes, or until the message is sent again with `lacks`.
     """
 
     code = 306
@@ -308,22 +308,21 @@ class RelyOnTarget(Message, frozen=True, array_like=True):
     """The snapshots that the target still lacks after the backup; empty if it also lacks current files."""
 
 
-class RemovalsCopied(Message, frozen=True, array_like=True):
+class RemovalsCopied(Request[Done], frozen=True, array_like=True):
     """Tell the node that its catalog now records the deletions of its files by the owner's other computers.
 
     `heads` identifies the revisions of the other catalogs from which the deletions were copied. If these are the
-    newest, the data that those computers released (unpinned) may now be released on backup targets too. The reply is
-    `Done`.
+    newest, the data that those computers released (unpinned) may now be released on backup targets too.
     """
 
     code = 307
     heads: Annotated[tuple[DeviceMark, ...], Meta(max_length=1024)]
 
 
-class ListHeldBack(Message, frozen=True, array_like=True):
+class ListHeldBack(Request["HeldBack"], frozen=True, array_like=True):
     """List the claims (pins) that this computer has released, but that still keep data on a backup target.
 
-    `id` is the target's id, and `after` is the pagination cursor. The reply is `HeldBack`.
+    `id` is the target's id, and `after` is the pagination cursor.
     """
 
     code = 308
@@ -340,8 +339,8 @@ class HeldBack(Message, frozen=True, array_like=True):
     """The claim after which the next request continues; empty at the end."""
 
 
-class ListSoleClaims(Message, frozen=True, array_like=True):
-    """List, in pages, the claims whose data would be lost without the given target. The reply is `SoleClaims`.
+class ListSoleClaims(Request["SoleClaims"], frozen=True, array_like=True):
+    """List, in pages, the claims whose data would be lost without the given target.
 
     With an empty `id`, list this computer's claims that would be lost without the stores of other computers on its
     targets.
@@ -358,11 +357,11 @@ class SoleClaims(Message, frozen=True, array_like=True):
     """The next claims whose data exists only on the target, in ascending order; empty at the end."""
 
 
-class ReleaseOnTarget(Message, frozen=True, array_like=True):
+class ReleaseOnTarget(Request[Done], frozen=True, array_like=True):
     """Give the node a signed release (unpin) with which the next garbage collection frees space on a full target.
 
     It covers claims that are already released on this computer (`ListHeldBack`), and is written only if the target is
-    full. The reply is `Done`.
+    full.
     """
 
     code = 313
@@ -370,8 +369,8 @@ class ReleaseOnTarget(Message, frozen=True, array_like=True):
     release: Blob
 
 
-class DescribeWaits(Message, frozen=True, array_like=True):
-    """Ask why the node may be slow to answer other requests. The reply is `Waits`."""
+class DescribeWaits(Request["Waits"], frozen=True, array_like=True):
+    """Ask why the node may be slow to answer other requests."""
 
     code = 352
 
@@ -395,8 +394,8 @@ class SeenCorrections(Struct, frozen=True, array_like=True):
     """The target's count of damage beyond parity (`Observations.damage`) that was shown to the owner."""
 
 
-class AcknowledgeCorrections(Message, frozen=True, array_like=True):
-    """End the warnings about the bad sectors that parity has corrected so far. The reply is `Done`."""
+class AcknowledgeCorrections(Request[Done], frozen=True, array_like=True):
+    """End the warnings about the bad sectors that parity has corrected so far."""
 
     code = 340
     counts: Annotated[tuple[SeenCorrections, ...], Meta(max_length=TARGETS_MAX)] = ()

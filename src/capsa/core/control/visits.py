@@ -7,11 +7,11 @@ from typing import Annotated
 from msgspec import Meta
 
 from capsa.core.members.named_nodes import NamedNode, NamedNodes
-from capsa.core.messages import LIST_MAX, Count, Id, Ids, Message
+from capsa.core.messages import LIST_MAX, Count, Got, Id, Ids, Message, Parts, Request
 
 
-class ListOnlineNodes(Message, frozen=True, array_like=True):
-    """Ask which other nodes are online. The reply is `Presence`."""
+class ListOnlineNodes(Request["Presence"], frozen=True, array_like=True):
+    """Ask which other nodes are online."""
 
     code = 270
 
@@ -26,8 +26,8 @@ class Presence(Message, frozen=True, array_like=True):
     """The offline nodes that are refused until their capsa is upgraded."""
 
 
-class ListPartsAt(Message, frozen=True, array_like=True):
-    """Ask which of the owner's claim parts (signed lists of blocks to keep) a node stores. The reply is `Parts`.
+class ListPartsAt(Request[Parts], frozen=True, array_like=True):
+    """Ask which of the owner's claim parts (signed lists of blocks to keep) a node stores.
 
     The node may be the local node. The reply is paginated, and continues after the digest `after`.
     """
@@ -37,24 +37,24 @@ class ListPartsAt(Message, frozen=True, array_like=True):
     after: Annotated[bytes, Meta(max_length=32)] = b""
 
 
-class FetchPartAt(Message, frozen=True, array_like=True):
-    """Fetch a claim part (a signed list of blocks to keep) from a node, without verifying it. The reply is `Got`."""
+class FetchPartAt(Request[Got], frozen=True, array_like=True):
+    """Fetch a claim part (a signed list of blocks to keep) from a node, without verifying it."""
 
     code = 273
     node: Id
     digest: Id
 
 
-class FetchOnline(Message, frozen=True, array_like=True):
-    """Get a block from the local store or an online holder, without dialling offline nodes. The reply is `Got`."""
+class FetchOnline(Request[Got], frozen=True, array_like=True):
+    """Get a block from the local store or an online holder, without dialling offline nodes."""
 
     code = 274
     id: Id
     size: Count = 0
 
 
-class ListOutages(Message, frozen=True, array_like=True):
-    """Ask which nodes fell silent in the middle of a session, and are still away. The reply is `Outages`."""
+class ListOutages(Request["Outages"], frozen=True, array_like=True):
+    """Ask which nodes fell silent in the middle of a session, and are still away."""
 
     code = 275
     milliseconds: Count

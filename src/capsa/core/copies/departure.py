@@ -11,7 +11,7 @@ from typing import Annotated, Final
 
 from msgspec import Meta
 
-from capsa.core.messages import Count, Message
+from capsa.core.messages import Count, Message, Request
 
 
 class LeaveStep(IntEnum):
@@ -23,8 +23,8 @@ class LeaveStep(IntEnum):
     END = 3
 
 
-class Leave(Message, frozen=True, array_like=True):
-    """Carry out a step of leaving the network. The reply is `LeaveReply`."""
+class Leave(Request["LeaveReply"], frozen=True, array_like=True):
+    """Carry out a step of leaving the network."""
 
     code = 216
     step: LeaveStep = LeaveStep.ASK

@@ -18,7 +18,7 @@ from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus, co
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import NodeId
 from capsa.core.members.named_nodes import Away, NamedNodes
-from capsa.core.messages import LIST_MAX, Claim16, Claims16, Count, Counts, Id, Ids, Message, Root, Text
+from capsa.core.messages import LIST_MAX, Claim16, Claims16, Count, Counts, Done, Id, Ids, Message, Request, Root, Text
 
 SHORT_LINES_MAX: Final = 64
 TARGETS_MAX: Final = 32
@@ -303,8 +303,8 @@ class FileCount(Struct, frozen=True, array_like=True):
         return sum(self.files[grade] for grade in grades)
 
 
-class SummarizeGrades(Message, frozen=True, array_like=True):
-    """Ask how well the claims of all of the owner's computers are replicated. The reply is `GradeSummary`."""
+class SummarizeGrades(Request["GradeSummary"], frozen=True, array_like=True):
+    """Ask how well the claims of all of the owner's computers are replicated."""
 
     code = 250
     at_once: bool = False
@@ -463,8 +463,8 @@ def is_loss_temporary(count: FileCount, before: FileCount | None, summary: Grade
     return count.worst is Grade.UNKNOWN and knew_all and (summary.asleep or summary.worst >= Grade.UNKNOWN)
 
 
-class GradeClaims(Message, frozen=True, array_like=True):
-    """Ask for the replication grades of some claims. The reply is `Grades`."""
+class GradeClaims(Request["Grades"], frozen=True, array_like=True):
+    """Ask for the replication grades of some claims."""
 
     code = 252
     claims: Claims16
@@ -480,11 +480,10 @@ class Grades(Message, frozen=True, array_like=True):
     details: Annotated[tuple[Replication, ...], Meta(max_length=LIST_MAX)] = ()
 
 
-class KeepCount(Message, frozen=True, array_like=True):
+class KeepCount(Request[Done], frozen=True, array_like=True):
     """Have the node cache statistics of how well the files are replicated, for commands that run without keys.
 
-    `milliseconds` is how long they took to compute. Nothing is cached if the catalog has changed since. The reply is
-    `Done`.
+    `milliseconds` is how long they took to compute. Nothing is cached if the catalog has changed since.
     """
 
     code = 254
@@ -492,8 +491,8 @@ class KeepCount(Message, frozen=True, array_like=True):
     milliseconds: Count
 
 
-class AcknowledgeCatalogs(Message, frozen=True, array_like=True):
-    """Remember durably that the owner accepts the loss of the catalogs with these `heads`. The reply is `Done`."""
+class AcknowledgeCatalogs(Request[Done], frozen=True, array_like=True):
+    """Remember durably that the owner accepts the loss of the catalogs with these `heads`."""
 
     code = 255
     heads: Ids

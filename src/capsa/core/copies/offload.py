@@ -17,7 +17,7 @@ from capsa.core.encryption import sealed_size
 from capsa.core.files.pages import PAGE_SIZE_MAX
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.members.named_nodes import Away
-from capsa.core.messages import Claim16, Count, Indexes, Message
+from capsa.core.messages import Claim16, Count, Indexes, Message, Request
 
 # These modules are not imported at run time, because every command loads this module, and few need claims.
 if TYPE_CHECKING:
@@ -51,11 +51,11 @@ class OffloadStep(IntEnum):
     """
 
 
-class Offload(Message, frozen=True, array_like=True):
+class Offload(Request["OffloadReply"], frozen=True, array_like=True):
     """Ask the node to carry out a step in deleting or restoring the local copy of some stored files.
 
     `claims` identifies the files. Each request handles one claim part (a batch of their blocks), and `part` is the
-    number at which to continue. The reply is `OffloadReply`.
+    number at which to continue.
     """
 
     code = 173
@@ -83,8 +83,8 @@ class OffloadReply(Message, frozen=True, array_like=True):
     """The nodes that do not answer."""
 
 
-class TellRoom(Message, frozen=True, array_like=True):
-    """Ask how much free space the local store has. The reply is `RoomReply`.
+class TellRoom(Request["RoomReply"], frozen=True, array_like=True):
+    """Ask how much free space the local store has.
 
     A node that knows this message can also drop local copies (the last of the `OffloadStep`s).
     """

@@ -15,7 +15,7 @@ from msgspec import Meta, Struct
 from capsa.advice import Advice, advise, at_terminal
 from capsa.core.catalog.heads import Head, SeenHead
 from capsa.core.ids import NodeId
-from capsa.core.messages import LIST_MAX, Blobs, Count, Id, Ids, Message
+from capsa.core.messages import LIST_MAX, Blobs, Count, Done, Id, Ids, Request
 
 HEADS_SIZE_MAX: Final = 256 * 1024
 """The maximum bytes of catalog heads in one message. Further heads follow in the next exchange."""
@@ -45,7 +45,7 @@ NO_HOSTS: Final = HostSet()
 """The confirmed set of a host that has never taken part in a quorum."""
 
 
-class ExchangeHeads(Message, frozen=True, array_like=True):
+class ExchangeHeads(Request["ExchangeHeads"], frozen=True, array_like=True):
     """Exchange the newest catalog heads with another host of the same owner. The reply is also an `ExchangeHeads`.
 
     The sender has saved everything that the message names.
@@ -64,7 +64,7 @@ class ExchangeHeads(Message, frozen=True, array_like=True):
         return {one.device: one.sequence for one in self.sequences}
 
 
-class CheckQuorum(Message, frozen=True, array_like=True):
+class CheckQuorum(Request[Done], frozen=True, array_like=True):
     """Ask the local node whether a quorum would answer after the given computers were revoked.
 
     The reply is `Done`, or a `NoQuorumError`. A node that does not require a quorum always replies `Done`.
@@ -74,17 +74,13 @@ class CheckQuorum(Message, frozen=True, array_like=True):
     without: Ids
 
 
-class OverrideQuorum(Message, frozen=True, array_like=True):
+class OverrideQuorum(Request[Done], frozen=True, array_like=True):
     """Tell the local node to confirm the listed hosts without a majority of the former hosts.
 
     The reply is `Done`, or a `NoQuorumError` unless all listed hosts answer.
     """
 
     code = 361
-
-
-QUORUM_MESSAGES: Final = (ExchangeHeads,)
-"""The messages of this module that are sent between nodes."""
 
 
 def is_quorum(answering: Set[bytes], listed: HostSet, confirmed: HostSet) -> bool:

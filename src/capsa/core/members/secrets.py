@@ -21,7 +21,7 @@ from capsa.core.ids import NetworkId, OwnerId
 from capsa.core.keys import Label, SigningKey, length_prefixed
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.statements import STATEMENT_SIZE_MAX, Hash32, Seconds, digest
-from capsa.core.messages import LIST_MAX, Count, Id, Message
+from capsa.core.messages import LIST_MAX, Count, Id, Message, Pong, Request
 from capsa.core.signatures import Signed, sign
 from capsa.errors import FormatError
 
@@ -167,11 +167,8 @@ def repeat_change(
     return SecretChange(after.newest[0] + 1, commitment, earlier, created, tuple(needs)[:AFTER_MAX], before.final)
 
 
-class GetSecrets(Message, frozen=True, array_like=True):
-    """Ask a member for the network's shared secrets with these hashes (`commitments`), or else for the newest.
-
-    The reply is `Secrets`.
-    """
+class GetSecrets(Request["Secrets"], frozen=True, array_like=True):
+    """Ask a member for the network's shared secrets with these hashes (`commitments`), or else for the newest."""
 
     code = 74
     commitments: Annotated[tuple[Id, ...], Meta(max_length=ASKED_MAX)] = ()
@@ -187,7 +184,7 @@ class Secrets(Message, frozen=True, array_like=True):
         return f"Secrets({len(self.secrets)})"
 
 
-class TakeSecret(Message, frozen=True, array_like=True):
+class TakeSecret(Request[Pong], frozen=True, array_like=True):
     """Send the network's newest shared secret to a member, who replies with `Pong` once the secret is saved."""
 
     code = 76
@@ -197,14 +194,10 @@ class TakeSecret(Message, frozen=True, array_like=True):
         return "TakeSecret()"
 
 
-SECRET_MESSAGES: tuple[type[Message], ...] = (GetSecrets, Secrets, TakeSecret)
-
-
-class ChangeSecret(Message, frozen=True, array_like=True):
+class ChangeSecret(Request["SecretChanged"], frozen=True, array_like=True):
     """Have the local node store a new network secret, publish its statement, and send it to connected members.
 
-    A statement without a secret retires the older secrets. Without either, nothing changes. The reply is
-    `SecretChanged`.
+    A statement without a secret retires the older secrets. Without either, nothing changes.
     """
 
     code = 218

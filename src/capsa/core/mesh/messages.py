@@ -8,7 +8,7 @@ from typing import Annotated, Final, TypeAlias
 from msgspec import Meta
 
 from capsa.core.mesh.records import RECORD_SIZE_MAX
-from capsa.core.messages import Count, Id, Message, Ping, Pong, Replies, kinds_of
+from capsa.core.messages import Count, Id, Message, Ping, Request
 
 PEERS_MAX: Final = 256
 """The maximum number of other peers that one peer is connected to."""
@@ -32,14 +32,14 @@ class Accepted(Message, frozen=True, array_like=True):
 # --- membership
 
 
-class Introduce(Message, frozen=True, array_like=True):
+class Introduce(Request["Introduce"], frozen=True, array_like=True):
     """Give the sender's own record. The dialling peer sends this first, and the reply has the same shape."""
 
     code = 901
     record: SignedRecord
 
 
-class GetPeers(Message, frozen=True, array_like=True):
+class GetPeers(Request["PeerList"], frozen=True, array_like=True):
     """Ask for the records of the receiver's peers, apart from those that the sender is `connected` to."""
 
     code = 902
@@ -51,7 +51,7 @@ class PeerList(Message, frozen=True, array_like=True):
     records: Annotated[tuple[SignedRecord, ...], Meta(max_length=PEERS_MAX)]
 
 
-class Goodbye(Message, frozen=True, array_like=True):
+class Goodbye(Request[Accepted], frozen=True, array_like=True):
     """Say that the sender is stopping."""
 
     code = 904
@@ -69,7 +69,7 @@ class Purpose(IntEnum):
     STREAM = 3
 
 
-class Deliver(Message, frozen=True, array_like=True):
+class Deliver(Request[Accepted], frozen=True, array_like=True):
     """Put the value in the payload into the receiver's inbox."""
 
     code = 905
@@ -79,7 +79,7 @@ class Deliver(Message, frozen=True, array_like=True):
     stream: StreamId = b""
 
 
-class Withdraw(Message, frozen=True, array_like=True):
+class Withdraw(Request[Accepted], frozen=True, array_like=True):
     """Say that the sender no longer waits for the reply to its `Deliver` with this number."""
 
     code = 906
@@ -89,7 +89,7 @@ class Withdraw(Message, frozen=True, array_like=True):
 # --- streams; a repeat of any of these messages changes nothing
 
 
-class StreamPiece(Message, frozen=True, array_like=True):
+class StreamPiece(Request[Accepted], frozen=True, array_like=True):
     """Carry the piece of a stream with this index in the payload. An empty piece is the end of the data."""
 
     code = 907
@@ -97,7 +97,7 @@ class StreamPiece(Message, frozen=True, array_like=True):
     index: Count
 
 
-class StreamCredit(Message, frozen=True, array_like=True):
+class StreamCredit(Request[Accepted], frozen=True, array_like=True):
     """Say how many pieces the application has read, which lets the writer send further ones."""
 
     code = 908
@@ -107,22 +107,11 @@ class StreamCredit(Message, frozen=True, array_like=True):
     """Whether the application will read no more."""
 
 
-class StreamReset(Message, frozen=True, array_like=True):
+class StreamReset(Request[Accepted], frozen=True, array_like=True):
     """Say that a stream has failed, in both directions."""
 
     code = 909
     stream: StreamId
 
 
-MESH_REPLIES: Final[Replies] = {
-    Ping: Pong,
-    Introduce: Introduce,
-    GetPeers: PeerList,
-    Goodbye: Accepted,
-    Deliver: Accepted,
-    Withdraw: Accepted,
-    StreamPiece: Accepted,
-    StreamCredit: Accepted,
-    StreamReset: Accepted,
-}
-MESH_MESSAGES: Final = kinds_of(MESH_REPLIES)
+MESH_REQUESTS: Final = (Ping, Introduce, GetPeers, Goodbye, Deliver, Withdraw, StreamPiece, StreamCredit, StreamReset)

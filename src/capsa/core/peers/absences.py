@@ -10,7 +10,7 @@ from typing import Final
 
 from capsa.advice import advise
 from capsa.core.members.statements import AwayRecord, NodeRecord
-from capsa.core.messages import Count, Message
+from capsa.core.messages import Count, Message, Request
 from capsa.errors import UsageError
 
 ABSENCE_SECONDS_MAX: Final = 400 * 86400
@@ -19,11 +19,8 @@ MARGIN_SECONDS: Final = 86400
 _ASLEEP_SECONDS: Final = 3600.0
 
 
-class Absent(Message, frozen=True, array_like=True):
-    """Have the node announce that it is away until a Unix time, or that it is back (0). None only queries.
-
-    The reply is `AbsentReply`.
-    """
+class Absent(Request["AbsentReply"], frozen=True, array_like=True):
+    """Have the node announce that it is away until a Unix time, or that it is back (0). None only queries."""
 
     code = 214
     until: Count | None = None

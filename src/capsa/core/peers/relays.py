@@ -12,7 +12,7 @@ from blake3 import blake3
 from msgspec import Meta
 
 from capsa.core.ids import ID_SIZE, NodeId
-from capsa.core.messages import Count, Id, Message
+from capsa.core.messages import Count, Id, Message, Pong, Request
 from capsa.errors import UsageError
 
 SCHEME: Final = "relay"
@@ -30,7 +30,7 @@ Number: TypeAlias = Annotated[bytes, Meta(min_length=NUMBER_SIZE, max_length=NUM
 """Names a relayed connection; the node that opens it draws it at random."""
 
 
-class OpenRelayed(Message, frozen=True, array_like=True):
+class OpenRelayed(Request[Pong], frozen=True, array_like=True):
     """Ask a member to connect the sender to `target`, with which it has a session."""
 
     code = 70
@@ -38,7 +38,7 @@ class OpenRelayed(Message, frozen=True, array_like=True):
     target: Id
 
 
-class OfferRelayed(Message, frozen=True, array_like=True):
+class OfferRelayed(Request[Pong], frozen=True, array_like=True):
     """Tell a node that `origin` connects to it through the sender."""
 
     code = 71
@@ -46,7 +46,7 @@ class OfferRelayed(Message, frozen=True, array_like=True):
     origin: Id
 
 
-class Relayed(Message, frozen=True, array_like=True):
+class Relayed(Request[Pong], frozen=True, array_like=True):
     """Bytes of a relayed connection, as payload; `position` is how many bytes of this direction came before.
 
     The answer comes once the other end has read them.
@@ -57,7 +57,7 @@ class Relayed(Message, frozen=True, array_like=True):
     position: Count
 
 
-class EndRelayed(Message, frozen=True, array_like=True):
+class EndRelayed(Request[Pong], frozen=True, array_like=True):
     """Say that a relayed connection ended."""
 
     code = 73

@@ -13,7 +13,7 @@ from msgspec import Meta, Struct
 
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import Label, SigningKey, length_prefixed, verify
-from capsa.core.messages import Count, Id, Message
+from capsa.core.messages import Count, Id, Message, Request
 from capsa.errors import SignatureError
 
 RUMOURS_MAX: Final = 12
@@ -41,8 +41,8 @@ ProbeNonce: TypeAlias = Annotated[bytes, Meta(min_length=16, max_length=16)]
 Proof: TypeAlias = Annotated[bytes, Meta(max_length=64)]
 
 
-class ProbePing(Message, frozen=True, array_like=True):
-    """A liveness probe with piggybacked rumours. The reply is `ProbePong`.
+class ProbePing(Request["ProbePong"], frozen=True, array_like=True):
+    """A liveness probe with piggybacked rumours.
 
     In an indirect probe, the receiver must sign the nonce, as proof for the node that asked.
     """
@@ -60,8 +60,8 @@ class ProbePong(Message, frozen=True, array_like=True):
     proof: Proof = b""
 
 
-class ProbeFor(Message, frozen=True, array_like=True):
-    """Ask a node to probe another one, which did not answer the sender. The reply is `ProbedFor`."""
+class ProbeFor(Request["ProbedFor"], frozen=True, array_like=True):
+    """Ask a node to probe another one, which did not answer the sender."""
 
     code = 66
     target: Id
@@ -76,13 +76,10 @@ class ProbedFor(Message, frozen=True, array_like=True):
     proof: Proof = b""
 
 
-class Stopping(Message, frozen=True, array_like=True):
-    """Tell a node that the sender is stopping, and is gone once this session ends. The reply is `ProbePong`."""
+class Stopping(Request[ProbePong], frozen=True, array_like=True):
+    """Tell a node that the sender is stopping, and is gone once this session ends."""
 
     code = 97
-
-
-PROBE_MESSAGES: tuple[type[Message], ...] = (ProbePing, ProbePong, ProbeFor, ProbedFor, Stopping)
 
 
 def sign_rumour(device: SigningKey, network: NetworkId, rumour: Rumour) -> Rumour:

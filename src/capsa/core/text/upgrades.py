@@ -11,7 +11,7 @@ from capsa.core.text.quantities import join
 
 _NAMED_MAX: Final = 8
 
-UPGRADE_HINT: Final = "Have capsa upgraded and restarted there. No data is lost by that."
+UPGRADE_HINT: Final = "Have capsa upgraded and restarted there, which keeps all stored data."
 
 
 def describe_outdated(nodes: Sequence[NamedNode]) -> str:

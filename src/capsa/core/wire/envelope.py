@@ -85,9 +85,12 @@ class Codec:
         _LAYOUT.pack_into(head, 0, kind, 0, body.code, request, body_size, payload_size)
         return head
 
-    def decode(self, envelope: Envelope) -> Message:
-        """Return the body; `UnknownKindError` for an unknown code, `ProtocolError` if it is malformed."""
-        kind = self._kinds.get(envelope.code)
+    def decode(self, envelope: Envelope, expected: type[Message] | None = None) -> Message:
+        """Return the body; `UnknownKindError` for an unknown code, `ProtocolError` if it is malformed.
+
+        `expected` is a further kind that is known for this envelope alone, such as the reply that a request names.
+        """
+        kind = expected if expected and expected.code == envelope.code else self._kinds.get(envelope.code)
         if kind is None:
             raise UnknownKindError(
                 f"This kind of message ({envelope.code}) is not known here.", "A newer capsa may know it."

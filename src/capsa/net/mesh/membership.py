@@ -13,7 +13,7 @@ from msgspec import Struct
 from capsa.core.ids import NodeId, format_id
 from capsa.core.mesh.directory import Directory, next_pause
 from capsa.core.mesh.messages import (
-    MESH_MESSAGES,
+    MESH_REQUESTS,
     NEW_ADDRESSES,
     PEERS_MAX,
     Accepted,
@@ -102,7 +102,7 @@ class Membership(TaskOwner):
             identity,
             handler,
             entropy=entropy,
-            messages=MESH_MESSAGES,
+            messages=MESH_REQUESTS,
             features=(NEW_ADDRESSES,),
             on_open=lambda session: self.changed.fire(),
             keep=self.members.__contains__,
@@ -244,8 +244,6 @@ class Membership(TaskOwner):
         try:
             own = self._own_record()
             reply = (await session.call(Introduce(own.signed), timeout=_ANSWER_SECONDS)).body
-            if not isinstance(reply, Introduce):
-                raise ProtocolError("The other side did not introduce itself.")
             self._admit(session, reply).told = own
         except CapsaError:
             session.retire()
@@ -260,7 +258,7 @@ class Membership(TaskOwner):
         try:
             reply = (await session.call(Introduce(own.signed), timeout=_ANSWER_SECONDS)).body
             # The member's addresses may have changed too, and it does not repeat what its reply has said.
-            if isinstance(reply, Introduce) and self.members.get(member.record.node) is member:
+            if self.members.get(member.record.node) is member:
                 self._admit(session, reply)
         except CapsaError as error:
             log_suppressed(error, reason="The record is sent again at the next tick.")
@@ -308,7 +306,7 @@ class Membership(TaskOwner):
             log_suppressed(error, reason="The next gossip round asks a random peer again.")
             return
         verified = self._directory.by_signed()
-        for signed in reply.records if isinstance(reply, PeerList) else ():
+        for signed in reply.records:
             with suppress(IntegrityError):
                 record = verified.get(signed) or parse_record(signed, self._identity.network)
                 if record.node != self._identity.node and record.node not in self.members:

@@ -13,7 +13,7 @@ from typing import Final, Self
 
 from capsa.core.ids import Buffer, NodeId
 from capsa.core.mesh.messages import Accepted, StreamCredit, StreamPiece, StreamReset
-from capsa.core.messages import Message
+from capsa.core.messages import Request
 from capsa.errors import BusyError, CapsaError, LostConnectionError, ProtocolError, UsageError
 from capsa.net.mesh.membership import Member, Membership
 from capsa.net.rpc import Answer
@@ -273,7 +273,7 @@ class StreamState:
 
     # --- messages
 
-    def _send(self, message: Message, *payload: Buffer) -> None:
+    def _send(self, message: Request[Accepted], *payload: Buffer) -> None:
         if not self._failure:
             self._calls += 1
             self._table.membership.spawn(self._call_or_fail(message, *payload))
@@ -281,7 +281,7 @@ class StreamState:
     async def _finish_calls(self) -> None:
         await self._changed.until(lambda: not self._calls or bool(self._failure))
 
-    async def _call_or_fail(self, message: Message, *payload: Buffer) -> None:
+    async def _call_or_fail(self, message: Request[Accepted], *payload: Buffer) -> None:
         try:
             await self._call(message, *payload)
         except CapsaError as error:
@@ -294,7 +294,7 @@ class StreamState:
         with suppress_and_log(CapsaError, reason="The other side's stream ends with the session at the latest."):
             await self._call(StreamReset(self.id))
 
-    async def _call(self, message: Message, *payload: Buffer) -> None:
+    async def _call(self, message: Request[Accepted], *payload: Buffer) -> None:
         """Repeat a message on each new session, until it is answered or the member has left."""
         while True:
             session = await self._table.membership.session_with(self.member)

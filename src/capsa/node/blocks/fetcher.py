@@ -16,7 +16,7 @@ from weakref import WeakSet
 
 from capsa.core.batches import BlockBatch, batched, unpack
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
-from capsa.core.messages import PAYLOAD_SIZE_MAX, Find, Found, Get, GetSeveral, Got, GotSeveral
+from capsa.core.messages import PAYLOAD_SIZE_MAX, Find, Get, GetSeveral, GotSeveral
 from capsa.core.text.quantities import join
 from capsa.core.text.upgrades import advise_on_outdated
 from capsa.core.wire.frames import SHORT_SIZE_MAX
@@ -27,7 +27,6 @@ from capsa.errors import (
     IntegrityError,
     NoSpaceError,
     NotFoundError,
-    ProtocolError,
     UnreachableError,
 )
 from capsa.net.rpc import Reply
@@ -386,10 +385,10 @@ class Fetcher(Component):
         except CapsaError as error:
             _log.debug("node %s did not send a block: %s", node.hex()[:8], error.message)
             return None
-        if isinstance(reply.body, Got) and block_id(reply.payload) == block:
+        if block_id(reply.payload) == block:
             self._transfers.fetched(node, len(reply.payload))
             return reply.payload
-        if isinstance(reply.body, Got) and request.unverified:
+        if request.unverified:
             self._verifying.add(session)
             return await self._get(node, block, size, without, verify=True)
         self._disconnect_faulty(node, session)
@@ -411,8 +410,6 @@ class Fetcher(Component):
             request = GetSeveral(tuple(blocks), unverified)
             with self._transfers.under_way(node), self._rates.measuring(node, session.channel):
                 reply = await self._request_several(session, request, run_size)
-            if not isinstance(reply.body, GotSeveral):
-                raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
             given = unpack(reply.body.ids, reply.body.sizes, reply.payload) if reply.body.ids else []
         except DeadlineError, TimeoutError:
             _log.debug("node %s did not send blocks in time", node.hex()[:8])
@@ -434,7 +431,7 @@ class Fetcher(Component):
             right += await self._get_several(node, list(wrong), run_size=sum(wrong.values()), verify=True)
         return right
 
-    async def _request_several(self, session: Session, request: GetSeveral, run_size: int) -> Reply:
+    async def _request_several(self, session: Session, request: GetSeveral, run_size: int) -> Reply[GotSeveral]:
         """Ask a node for blocks, and return its reply. Raises `TimeoutError` if it is overdue, and as `Session.call`.
 
         A reply that has not begun is overdue after the hedge delay. A reply that is arriving gets a transfer timeout,
@@ -466,8 +463,8 @@ class Fetcher(Component):
 
         async def ask(node: NodeId, blocks: Sequence[BlockId]) -> None:
             with suppress_and_log(CapsaError, reason="The node counts as silent, not as lacking the blocks."):
-                if isinstance(reply := await self._links.ask(node, Find(tuple(blocks))), Found):
-                    finders[node] = {blocks[index] for index in reply.indexes if index < len(blocks)}
+                reply = await self._links.ask(node, Find(tuple(blocks)))
+                finders[node] = {blocks[index] for index in reply.indexes if index < len(blocks)}
 
         async with TaskGroup() as group:
             for node, blocks in asked.items():

@@ -19,9 +19,9 @@ from typing import Final
 from capsa.core.batches import BlockBatch, pack
 from capsa.core.copies.uplink import Uplink
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
-from capsa.core.messages import PAYLOAD_SIZE_MAX, ROUTE_MAX, PassedOn, PassOn, Put
+from capsa.core.messages import PAYLOAD_SIZE_MAX, ROUTE_MAX, PassOn, Put
 from capsa.core.peers.disk_states import find_passed_over
-from capsa.errors import CapsaError, DeadlineError, DiskError, NoSpaceError, ProtocolError, RefusedError
+from capsa.errors import CapsaError, DeadlineError, DiskError, NoSpaceError, RefusedError
 from capsa.net.rpc import HANDLERS_MAX, REQUEST_BYTES_MAX, RequestLimiter
 from capsa.net.session import Session
 from capsa.node.blocks.pause import Pause
@@ -279,8 +279,6 @@ class BlockSender(Component):
             reply = await session.call(
                 PassOn(claim, ids, sizes, tuple(rest)), payload, timeout=timeout, while_moving=while_moving
             )
-        if not isinstance(reply.body, PassedOn):
-            raise ProtocolError("A node sent an unexpected answer when asked to pass on blocks.")
         return [node, *(other for other in rest if other in reply.body.nodes)]
 
     async def _send_to_each(self, claim: ClaimId, routes: Mapping[tuple[NodeId, ...], BlockBatch]) -> int:

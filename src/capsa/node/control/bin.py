@@ -202,8 +202,6 @@ class BinHandlers(Component):
                 reply = await self._on_disk(self._state.old_heads.reply, owner, before)
             else:
                 reply = await self._links.ask(node, GetOldHeads(before))
-            if not isinstance(reply, OldHeads):
-                return _History()
             heads = [Head.parse(signed, self._config.network) for signed in reply.heads]
         except CapsaError as error:
             log_suppressed(error, reason="Other nodes and the targets may have the catalog's history.")

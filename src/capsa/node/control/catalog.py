@@ -18,7 +18,7 @@ from capsa.core.gossip.sync import Learned, with_head_request
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.statements import CHAIN_NAME
-from capsa.core.messages import LIST_MAX, Sync
+from capsa.core.messages import LIST_MAX, Done, Sync
 from capsa.core.peers.failure_detector import NodeState
 from capsa.errors import CapsaError, RefusedError, UnreachableError
 from capsa.net.rpc import Answer
@@ -207,7 +207,7 @@ class CatalogHandlers(Component):
 
     async def _free_head_lock(self, session: Session, message: c.FreeHeadLock, payload: memoryview) -> Answer:
         self.head_lock.free(session)
-        return c.Done(), ()
+        return Done(), ()
 
     async def _publish_head(self, session: Session, message: c.PublishHead, payload: memoryview) -> Answer:
         head = self._parse_head(message.head)
@@ -327,7 +327,7 @@ class CatalogHandlers(Component):
         await self._gossiper.spread(learned.news())
         if ends:
             await chain.close([head.device for head in ends], int(self._clock.now()))
-        return c.Done(), ()
+        return Done(), ()
 
     async def _hear_all(self, session: Session, message: h.SyncWithMembers, payload: memoryview) -> Answer:
         asked = set() if message.after else await self._gossiper.ask_all()

@@ -23,10 +23,10 @@ from capsa.core.control.claims import (
     RepeatReleases,
     SnapshotClaims,
 )
-from capsa.core.control.commands import Committed, Done
+from capsa.core.control.commands import Committed
 from capsa.core.copies.offload import freed_sizes
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.messages import LIST_MAX
+from capsa.core.messages import LIST_MAX, Done
 from capsa.errors import ProtocolError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session

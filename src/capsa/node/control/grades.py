@@ -12,14 +12,14 @@ from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.core.control.claims import BATCH_SIZE
-from capsa.core.control.commands import CopiesReply, CountWatched, Done
+from capsa.core.control.commands import CopiesReply, CountWatched
 from capsa.core.copies import grades as g
 from capsa.core.copies.grades import CountFingerprint, Grade, Replication, grade_own, pause_after_count
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.copies.locations import grade_with_targets, lacked_by_all
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.messages import LIST_MAX
+from capsa.core.messages import LIST_MAX, Done
 from capsa.errors import DiskError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session

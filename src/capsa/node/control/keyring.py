@@ -9,6 +9,7 @@ from capsa.advice import advise
 from capsa.core.control import commands as c
 from capsa.core.ids import OwnerId
 from capsa.core.keystore.key_file import OpenKeystore
+from capsa.core.messages import Done
 from capsa.errors import RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -83,7 +84,7 @@ class KeyringHandlers(Component):
 
     async def _drop_keys(self, session: Session, message: c.DropKeys, payload: memoryview) -> Answer:
         self._keyring.drop()
-        return c.Done(), ()
+        return Done(), ()
 
     async def _take_keys(self, session: Session, message: c.TakeKeys, payload: memoryview) -> Answer:
         return c.KeysTaken(self._keyring.take()), ()

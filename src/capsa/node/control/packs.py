@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from capsa.core.control.commands import Done
 from capsa.core.control.packs import AllowedFormats, CheckFormats, FindPieces, ForgetPieces, NotePieces, PiecesFound
+from capsa.core.messages import Done
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext

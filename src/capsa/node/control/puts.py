@@ -13,7 +13,7 @@ from capsa.core.control import commands as c
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.messages import PAYLOAD_SIZE_MAX
+from capsa.core.messages import PAYLOAD_SIZE_MAX, Done
 from capsa.core.meters import RecentRate
 from capsa.errors import ChangedError, NoSpaceError, RefusedError
 from capsa.net.rpc import Answer
@@ -237,7 +237,7 @@ class PutHandlers(Component):
 
     async def _forget_puts(self, session: Session, message: c.ForgetPuts, payload: memoryview) -> Answer:
         await self._on_disk(self._claims.forget, message.names)
-        return c.Done(), ()
+        return Done(), ()
 
     async def _stale_puts(self, session: Session, message: c.StalePuts, payload: memoryview) -> Answer:
         if message.claims:
@@ -277,7 +277,7 @@ class PutHandlers(Component):
         for node in self._sender.refusing() if deleted else ():
             # That node deletes the same blocks, so it may have space again.
             self._sender.clear_refusals(node)
-        return c.Done(), ()
+        return Done(), ()
 
     async def _recall(self, session: Session, message: c.Recall, payload: memoryview) -> Answer:
         if not message.names:
@@ -287,19 +287,19 @@ class PutHandlers(Component):
 
     async def _remember(self, session: Session, message: c.Remember, payload: memoryview) -> Answer:
         await self._on_disk(self._state.remember, message.names, message.stamps)
-        return c.Done(), ()
+        return Done(), ()
 
     async def _forget_files(self, session: Session, message: c.ForgetFiles, payload: memoryview) -> Answer:
         await self._on_disk(self._state.forget_files, message.names)
-        return c.Done(), ()
+        return Done(), ()
 
     async def _schedule_release(self, session: Session, message: c.ScheduleRelease, payload: memoryview) -> Answer:
         if len(message.claims) != len(message.successors):
             raise RefusedError("Each claim that is replaced needs a new one.")
         pairs = list(zip(message.claims, message.successors, strict=True))
         await self._on_disk(self._claims.replace, pairs, self._clock.now())
-        return c.Done(), ()
+        return Done(), ()
 
     async def _cancel_release(self, session: Session, message: c.CancelRelease, payload: memoryview) -> Answer:
         await self._on_disk(self._claims.keep, message.claims)
-        return c.Done(), ()
+        return Done(), ()

@@ -17,7 +17,7 @@ from capsa.core.control.targets import (
 )
 from capsa.core.control.visits import FetchOnline
 from capsa.core.ids import BlockId
-from capsa.core.messages import Got, Message
+from capsa.core.messages import Done, Got, Message
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.peers.port_mapping import WORDS, Outcome
 from capsa.errors import DiskError, NotFoundError, RefusedError, UnknownKindError, UnreachableError, UsageError
@@ -145,6 +145,8 @@ class CommandHandlers(Component):
             **replication.offloader.handlers,
             **replication.inheritance_search.handlers,
         }
+        self.requests = tuple(self._handlers)
+        """The types of all requests that `handle` answers."""
 
     async def handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
         """Answer one command; raises a `CapsaError`, which becomes the typed reply."""
@@ -202,7 +204,7 @@ class CommandHandlers(Component):
         if not self._config.serving:
             raise RefusedError("The node is not running.", advise("Start one with `capsa up`."))
         self._shutdown.ask(again=message.again)
-        return c.Done(), ()
+        return Done(), ()
 
     async def _describe_standing(self, session: Session, message: DescribeStanding, payload: memoryview) -> Answer:
         members, gossiper = self._peers.members, self._peers.gossiper

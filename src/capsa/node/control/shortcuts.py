@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from weakref import WeakValueDictionary
 
-from capsa.core.control.commands import COMMIT_REQUESTS, Done, PairSession
-from capsa.core.messages import Message
+from capsa.core.control.commands import COMMIT_REQUESTS, PairSession
+from capsa.core.messages import Done, Message
 from capsa.errors import LostConnectionError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handler, Session

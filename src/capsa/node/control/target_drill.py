@@ -5,9 +5,8 @@ from __future__ import annotations
 from capsa.advice import advise
 from capsa.core.catalog.heads import keep
 from capsa.core.control import catalog as h
-from capsa.core.control.commands import Done
 from capsa.core.ids import BlockId
-from capsa.core.messages import Got
+from capsa.core.messages import Done, Got
 from capsa.errors import CapsaError, NotFoundError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session

@@ -15,10 +15,9 @@ from msgspec.structs import replace
 from capsa.advice import advise, at_terminal
 from capsa.core.claims import ReleaseNote
 from capsa.core.control import targets as t
-from capsa.core.control.commands import Done
 from capsa.core.copies.grades import TARGETS_MAX
 from capsa.core.ids import ClaimId
-from capsa.core.messages import LIST_MAX
+from capsa.core.messages import LIST_MAX, Done
 from capsa.core.targets.layout import FOLDER, ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
 from capsa.core.targets.typed_places import default_name
 from capsa.core.text.advice import DISCONNECTED_HINT, OLDER_COPY_HINT, UNPLUGGED_HINT

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from capsa.core.control.visits import FetchPartAt, ListOnlineNodes, ListOutages, ListPartsAt, Outages, Presence
 from capsa.core.ids import NodeId
-from capsa.core.messages import LIST_MAX, GetPart, Got, Inventory, Message, Parts
-from capsa.errors import LostConnectionError, ProtocolError, UnreachableError
+from capsa.core.messages import LIST_MAX, GetPart, Got, Inventory, Message, Parts, Request
+from capsa.errors import LostConnectionError, UnreachableError
 from capsa.net.rpc import Answer, Reply
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
@@ -44,8 +44,6 @@ class VisitHandlers(Component):
             digests = await self._storage.store.parts(self._config.owner)
             return Parts(tuple(sorted(digest for digest in digests if digest > message.after)[:LIST_MAX])), ()
         reply = await self._ask(NodeId(message.node), Inventory(message.after, self._config.owner))
-        if not isinstance(reply.body, Parts):
-            raise ProtocolError("A node sent an unexpected answer when asked for its claims.")
         return reply.body, ()
 
     async def _fetch(self, session: Session, message: FetchPartAt, payload: memoryview) -> Answer:
@@ -53,7 +51,7 @@ class VisitHandlers(Component):
             return Got(), (await self._storage.store.part(message.digest),)
         return Got(), ((await self._ask(NodeId(message.node), GetPart(message.digest))).payload,)
 
-    async def _ask(self, node: NodeId, request: Message) -> Reply:
+    async def _ask[R: Message](self, node: NodeId, request: Request[R]) -> Reply[R]:
         try:
             return await (await self._links.session(node)).call(request, timeout=self._timing.transfer)
         except LostConnectionError as error:

@@ -39,7 +39,7 @@ from capsa.core.copies.locations import ClaimSpan
 from capsa.core.copies.redundancy import CopyStatus, worst
 from capsa.core.copies.watched import WatchedPart
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.messages import HOLDERS_MAX, SUMMED_MAX, Find, Found, GetPartHolders, GetPartSums, PartHolders, PartSums
+from capsa.core.messages import HOLDERS_MAX, SUMMED_MAX, Find, GetPartHolders, GetPartSums, PartHolders
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.session import Session
 from capsa.node.blocks.placement import Placement
@@ -592,8 +592,7 @@ class Census(Component):
         """Ask a node for a checksum of the blocks that it holds of each claim part, to detect changes cheaply."""
         if node == self._config.node:
             return await self._storage.segments.sums_of(parts)
-        if not isinstance(reply := await self._peers.links.ask(node, GetPartSums(tuple(parts))), PartSums):
-            raise ProtocolError("A node sent an unexpected answer when asked for the sums of claims.")
+        reply = await self._peers.links.ask(node, GetPartSums(tuple(parts)))
         return unpack_sums(reply.sums, len(parts))
 
     async def _find(self, node: NodeId, digest: bytes) -> int:
@@ -602,8 +601,7 @@ class Census(Component):
         if node == self._config.node:
             missing = set(await self._storage.store.missing(list(dict.fromkeys(ids))))
             return bits_of(index for index, block in enumerate(ids) if block not in missing)
-        if not isinstance(reply := await self._peers.links.ask(node, Find(ids)), Found):
-            raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
+        reply = await self._peers.links.ask(node, Find(ids))
         return bits_of(reply.indexes)
 
     async def _collect_reports(self, digests: Sequence[bytes], heard: Set[NodeId], absent: Sequence[NodeId]) -> None:
@@ -627,7 +625,7 @@ class Census(Component):
         async with _tolerating_failure(node):
             for some, nodes in product(batched(digests, SUMMED_MAX), batched(asked, HOLDERS_MAX)):
                 reply = await self._peers.links.ask(node, GetPartHolders(tuple(some), tuple(nodes)))
-                if not isinstance(reply, PartHolders) or len(reply.reports) != len(some):
+                if len(reply.reports) != len(some):
                     raise ProtocolError("A node sent an unexpected answer when asked for the holders of claims.")
                 self.empty_catalogs[node] = reply.empty_catalog
                 for digest, report in zip(some, reply.reports, strict=True):

@@ -19,7 +19,7 @@ from capsa.core.claims import ClaimPart, check_receipt
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.copies.plan import Need, Plan, plan
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
-from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Claim, Claimed, GetPart
+from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Claim, GetPart
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.session import Session
 from capsa.node.blocks.fetcher import Fetcher
@@ -320,8 +320,6 @@ class CopySender(Component):
             if unsent:
                 await self._blocks.send(session, part.items[0].claim, unsent)
             reply = await session.call(request, timeout=timeout)
-        if not isinstance(reply.body, Claimed):
-            raise ProtocolError("A node answered a claim with something else.")
         missing = set(reply.body.missing)
         held = [index for index in indexes if index not in missing]
         check_receipt(

@@ -12,11 +12,11 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.claims import ClaimPart
-from capsa.core.control.commands import Done
 from capsa.core.control.copies import ListStranded, StopCountingCopies, Stranded
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.encoding import encode
 from capsa.core.ids import NodeId
+from capsa.core.messages import Done
 from capsa.errors import CapsaError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session

@@ -29,7 +29,7 @@ from capsa.core.copies.inventories import (
     unpack_sums,
 )
 from capsa.core.ids import NetworkId, NodeId, OwnerId
-from capsa.core.messages import LIST_MAX, SUMMED_MAX, GetPart, GetPartSums, GetSums, Inventory, Parts, PartSums, Sums
+from capsa.core.messages import LIST_MAX, SUMMED_MAX, GetPart, GetPartSums, GetSums, Inventory, PartSums, Sums
 from capsa.errors import IntegrityError, NotFoundError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
@@ -79,8 +79,6 @@ async def list_parts(
     """
     while True:
         reply = await session.call(Inventory(after, owner), timeout=timeout)
-        if not isinstance(reply.body, Parts):
-            raise ProtocolError("A node sent an unexpected answer when asked for its claims.")
         if any(one >= other for one, other in pairwise((after, *reply.body.digests))):
             raise ProtocolError("A node lists its claims out of order: the list might never end.")
         for digest in reply.body.digests:
@@ -195,8 +193,7 @@ class InventoryComparer(Component):
             # Connect first, because a new session counts as a return of the node.
             await self._links.session(node)
             before, returns = self._seen.get((node, owner), b""), self._returns[node]
-            if not isinstance(reply := await self._links.ask(node, GetSums(owner, root_of(before))), Sums):
-                raise ProtocolError("A node sent an unexpected answer when asked for sums.")
+            reply = await self._links.ask(node, GetSums(owner, root_of(before)))
             if reply.root in (b"", root_of(before)):
                 return bool(reply.root)
             whole = True
@@ -222,8 +219,7 @@ class InventoryComparer(Component):
 
     async def _different(self, node: NodeId, parts: Sequence[bytes], wanted: Mapping[bytes, int]) -> list[bytes]:
         """Return the claim parts, of at most `SUMMED_MAX`, whose checksum on a node differs from the wanted one."""
-        if not isinstance(reply := await self._links.ask(node, GetPartSums(tuple(parts))), PartSums):
-            raise ProtocolError("A node sent an unexpected answer when asked for the sums of claims.")
+        reply = await self._links.ask(node, GetPartSums(tuple(parts)))
         held = unpack_sums(reply.sums, len(parts))
         return [digest for digest, found in zip(parts, held, strict=True) if found != wanted[digest]]
 

@@ -31,7 +31,7 @@ from capsa.core.copies.plan import Need
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.copies.watched import WatchedPart
 from capsa.core.ids import ID_SIZE, BlockId, ClaimId, NodeId, OwnerId
-from capsa.core.messages import LIST_MAX, GetPartHolders, GivenUp, PartHolders
+from capsa.core.messages import LIST_MAX, GetPartHolders, GivenUp
 from capsa.errors import CapsaError, IntegrityError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -316,7 +316,7 @@ class Rebalancer(Component):
     async def _ask_how_kept(self, part: ClaimPart) -> WatchedPart | None:
         """Ask the host that stored a claim part which blocks it has offloaded; None if it does not track the part."""
         reply = await self._peers.links.ask(part.home, GetPartHolders((part.digest,), ()))
-        if not isinstance(reply, PartHolders) or len(reply.reports) != 1:
+        if len(reply.reports) != 1:
             raise ProtocolError("A node sent an unexpected answer when asked for the holders of claims.")
         if (report := reply.reports[0]) is None:
             return None

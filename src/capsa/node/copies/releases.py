@@ -259,8 +259,6 @@ class PendingReleases(Component):
         """
         while left := claims - ended:
             reply = await self._peers.links.ask(node, GetReleases(owner, tuple(sorted(left))))
-            if not isinstance(reply, Releases):
-                raise ProtocolError("A node sent an unexpected answer when asked for releases.")
             for signed in reply.releases:
                 note = ReleaseNote.parse(signed, self._config.network)
                 if note.owner != owner or left.isdisjoint(note.claims):

@@ -17,7 +17,7 @@ from capsa.core.copies.plan import Need
 from capsa.core.copies.proofs import SAMPLE_SIZE, proves, sample_offset
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId, block_id
-from capsa.core.messages import Get, Got, Have, HaveWhole, Held, HeldWhole
+from capsa.core.messages import Get, Have, HaveWhole
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, OverstrainedError, ProtocolError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement, Preference
@@ -265,7 +265,7 @@ class Survey(Component):
         """
         nonce, asked = self._entropy.take(NONCE_SIZE), tuple(dict.fromkeys(blocks))
         reply = await self._peers.links.ask(node, Have(asked, nonce))
-        if not isinstance(reply, Held) or len(reply.proofs) != len(asked):
+        if len(reply.proofs) != len(asked):
             raise ProtocolError("A node sent an unexpected answer when asked for proofs.")
         held: list[BlockId] = []
         differing: list[BlockId] = []
@@ -332,7 +332,7 @@ class Survey(Component):
         while asked:
             nonce = self._entropy.take(NONCE_SIZE)
             reply = await session.call(HaveWhole(asked, nonce), timeout=self._timing.transfer)
-            if not isinstance(reply.body, HeldWhole) or not 0 < len(reply.body.proofs) <= len(asked):
+            if not 0 < len(reply.body.proofs) <= len(asked):
                 raise ProtocolError("A node sent an unexpected answer when asked to read blocks.")
             damaged |= {asked[index] for index in reply.body.damaged if index < len(reply.body.proofs)}
             for block, proof in zip(asked, reply.body.proofs, strict=False):
@@ -352,7 +352,7 @@ class Survey(Component):
             reply = await session.call(Get(block), timeout=self._timing.transfer)
         except IntegrityError, NotFoundError:
             return False
-        return isinstance(reply.body, Got) and block_id(reply.payload) == block
+        return block_id(reply.payload) == block
 
     async def _proves_whole(
         self, proof: bytes, node: NodeId, block: BlockId, nonce: bytes, *, for_deletion: bool

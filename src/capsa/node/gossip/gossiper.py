@@ -24,7 +24,7 @@ from capsa.core.members.statements import AwayRecord, NodeRecord, record
 from capsa.core.messages import LIST_MAX, HeadMark, Notice, Sync
 from capsa.core.seeded_random import SeededRandom
 from capsa.core.signatures import encode_signed
-from capsa.errors import CapsaError, DeadlineError, NotMemberError, ProtocolError
+from capsa.errors import CapsaError, DeadlineError, NotMemberError
 from capsa.net.pool import JOINER_SECONDS, Pool
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
@@ -224,8 +224,6 @@ class Gossiper(Component):
             came = [head for head in heads.values() if within(head.digest, offer.shard, offer.shards)]
             marks = [HeadMark(head.owner, head.device, head.sequence, head.digest) for head in came]
             reply = await self._links.ask(node, replace(offer, head_marks=(*marks, *offer.head_marks)[:LIST_MAX]))
-            if not isinstance(reply, Sync):
-                raise ProtocolError("A node sent an unexpected answer when asked for heads.")
             values = (check_value(blob, self._config.network) for blob in (*reply.heads, *(reply.others or ())))
             own = {one.digest: one for one in values if isinstance(one, Head) and one.owner == self._config.owner}
             if own.keys() <= {head.digest for head in came}:
@@ -339,8 +337,6 @@ class Gossiper(Component):
         news = False
         try:
             reply = await session.call(self._members.gossip.compare(), timeout=self._timing.ask)
-            if not isinstance(reply.body, Sync):
-                return None
             self.prober.heard(session)
             news = await self._take_in(reply.body, session)
             for offer in self._members.gossip.offers(reply.body):
@@ -361,8 +357,6 @@ class Gossiper(Component):
         sent: set[bytes] = set()
         for _ in range(_EXCHANGE_ROUNDS):
             reply = await session.call(say, timeout=self._timing.ask)
-            if not isinstance(reply.body, Sync):
-                break
             self.prober.heard(session)
             news = await self._take_in(reply.body, session) or news
             say = self._members.answer(reply.body)
@@ -424,8 +418,8 @@ class Gossiper(Component):
     async def _tell(self, news: Sync, node: NodeId) -> bool:
         """Send a gossip update to one node, and return whether the node acknowledged it."""
         try:
-            if isinstance(reply := await self._links.ask(node, news), Sync):
-                await self._members.absorb(reply)
+            reply = await self._links.ask(node, news)
+            await self._members.absorb(reply)
             return True
         except CapsaError as error:
             _log.debug("news did not reach node %s: %s", node.hex()[:8], error.message)

@@ -211,8 +211,8 @@ class PublicationExchange(Component):
         try:
             mine = dict(self._current())
             reply = (await session.call(ComparePublications(sum_of(mine)), timeout=ask)).body
-            if not isinstance(reply, PublicationNames) or reply.same:
-                return isinstance(reply, PublicationNames)
+            if reply.same:
+                return True
             theirs = set(reply.digests)
             wanted = sorted(theirs - mine.keys() - self._declined)
             bring = [one for digest, one in mine.items() if digest not in theirs]
@@ -220,8 +220,6 @@ class PublicationExchange(Component):
                 brought = fitting(bring)
                 said = TradePublications(tuple(wanted[:LIST_MAX]), tuple(one.signed for one in brought))
                 got = (await session.call(said, timeout=ask)).body
-                if not isinstance(got, Publications):
-                    return False
                 self._take_all(got.values)
                 bring, wanted = bring[len(brought) :], wanted[len(got.values) :] if got.values else []
                 if not bring and not wanted:

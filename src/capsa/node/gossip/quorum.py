@@ -16,7 +16,6 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.catalog.heads import Head, SeenHead, newest
-from capsa.core.control.commands import Done
 from capsa.core.gossip.quorum import (
     NO_HOSTS,
     CheckQuorum,
@@ -33,10 +32,10 @@ from capsa.core.gossip.quorum import (
 )
 from capsa.core.ids import NodeId
 from capsa.core.members.features import NEEDS_QUORUM
-from capsa.core.messages import LIST_MAX, Sync
+from capsa.core.messages import LIST_MAX, Done, Sync
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.text.quantities import join
-from capsa.errors import CapsaError, DeadlineError, DiskError, NoQuorumError, NoSpaceError, ProtocolError, RefusedError
+from capsa.errors import CapsaError, DeadlineError, DiskError, NoQuorumError, NoSpaceError, RefusedError
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -264,8 +263,6 @@ class Quorum(Component):
         needed = self._own_sequences()
         for _ in range(_ATTEMPTS_MAX):
             reply = await self._links.ask(node, await self._compose(self._hosts[node].sequences))
-            if not isinstance(reply, ExchangeHeads):
-                raise ProtocolError("A host sent an unexpected answer when asked for heads.")
             await self._take_in(node, reply)
             theirs = reply.sequence_by_device
             if covers(theirs, needed) and covers(self._own_sequences(), theirs) and reply.listed == self._list_hosts():

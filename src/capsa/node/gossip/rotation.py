@@ -73,11 +73,10 @@ class SecretExchange(Component):
         node = connected[int.from_bytes(self._entropy.take(4), "big") % len(connected)]
         try:
             reply = await self._pool.sessions[node].call(GetSecrets(tuple(missing)), timeout=self._timing.ask)
-            if isinstance(reply.body, Secrets):
-                wanted = set(missing)
-                await self._secrets.keep(
-                    secret for secret in reply.body.secrets if commit(self._config.network, secret) in wanted
-                )
+            wanted = set(missing)
+            await self._secrets.keep(
+                secret for secret in reply.body.secrets if commit(self._config.network, secret) in wanted
+            )
         except CapsaError as error:
             _log.debug("got no secret from node %s: %s", node.hex()[:8], error.message)
 

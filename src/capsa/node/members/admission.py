@@ -12,7 +12,7 @@ from capsa.core.members.admission import check_joiner
 from capsa.core.members.statements import Certificate, admit, read_statement
 from capsa.core.messages import Admit, Admitted, Sync
 from capsa.core.signatures import decode_signed, encode_signed
-from capsa.errors import CapsaError, LostConnectionError, NotMemberError, ProtocolError, RefusedError
+from capsa.errors import CapsaError, LostConnectionError, NotMemberError, RefusedError
 from capsa.net.addresses import OwnAddressError
 from capsa.net.dialler import order_addresses, race
 from capsa.net.identity import Peer
@@ -201,8 +201,6 @@ class Admissions(Component):
         try:
             ask = Admit(tuple(self._members.joiner_credentials()))
             reply = await session.call(ask, timeout=self._timing.ask)
-            if not isinstance(reply.body, Admitted):
-                raise ProtocolError("A member sent an unexpected answer to a request for admission.")
             await self._members.absorb(Sync(statements=reply.body.statements))
         finally:
             # This session is valid only for admission. The next session's handshake proves the new membership.
@@ -213,8 +211,6 @@ class Admissions(Component):
         say = self._members.gossip.offer()
         for _ in range(_ROUNDS):
             reply = await session.call(say, timeout=self._timing.ask)
-            if not isinstance(reply.body, Sync):
-                raise ProtocolError("A member sent an unexpected answer instead of its list of members.")
             await self._members.absorb(reply.body)
             if self._members.admitted:
                 return

@@ -135,8 +135,6 @@ class Duplicates:
     async def _ask(self, session: Session, other: bytes, proof: bytes) -> bytes:
         assert session.hello is not None
         reply = await session.call(Duplicate(other, proof), timeout=ANSWER_SECONDS)
-        if not isinstance(reply.body, Present):
-            raise ProtocolError("A node sent an unexpected answer when asked whether it runs twice.")
         verify_presence(
             session.peer.node, self._config.network, boot=session.hello.boot, other=other, proof=reply.body.proof
         )

@@ -91,8 +91,7 @@ class Clocks(Component):
         except CapsaError as error:
             log_suppressed(error, reason="A node that does not answer gives no new reading of its clock.")
             return
-        if isinstance(reply.body, Hello):
-            self._note(node, reply.body)
+        self._note(node, reply.body)
 
     def allowance(self, now: float) -> Allowance:
         """Return what garbage collection may delete, given how well other owners confirm the local time `now`.

@@ -14,9 +14,9 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from capsa.core.ids import NodeId
-from capsa.core.messages import CheckDisk, DiskChecked
+from capsa.core.messages import CheckDisk
 from capsa.core.peers.disk_states import DiskState
-from capsa.errors import BusyError, CapsaError, ProtocolError
+from capsa.errors import BusyError, CapsaError
 from capsa.net.pool import Pool
 from capsa.net.session import Session
 from capsa.node.settings import Timing
@@ -97,8 +97,6 @@ class PeerDisks(TaskOwner):
 
     async def _ask(self, session: Session) -> None:
         reply = await session.call(CheckDisk(), timeout=self._timing.hung_disk + self._timing.ask)
-        if not isinstance(reply.body, DiskChecked):
-            raise ProtocolError("A node sent an unexpected answer when asked about its disk.")
         self._note(session.peer.node, DiskState(min(reply.body.state, DiskState.HUNG)))
 
     def _note(self, node: NodeId, state: DiskState) -> None:

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Container, Sequence
 
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.messages import Message
+from capsa.core.messages import Message, Request
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError, DeadlineError
@@ -64,7 +64,7 @@ class Links:
         except TimeoutError:
             raise DeadlineError(f"The node was not reached within {patience:g} seconds.") from None
 
-    async def ask(self, node: NodeId, request: Message) -> Message:
+    async def ask[R: Message](self, node: NodeId, request: Request[R]) -> R:
         """Send a small request to a node and return its reply; raises as `session` and `Session.call`."""
         session = await self.session(node)
         return (await session.call(request, timeout=self._timing.ask)).body

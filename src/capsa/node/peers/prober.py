@@ -180,8 +180,6 @@ class Prober(Component):
         node, timeout = session.peer.node, self._timing.ask
         reply = await session.call(ProbePing(self._members.table.rumours(node), nonce), timeout=timeout)
         self.heard(session)
-        if not isinstance(reply.body, ProbePong):
-            return b""
         self._take(reply.body.rumours)
         return reply.body.proof
 
@@ -193,9 +191,8 @@ class Prober(Component):
         except CapsaError as error:
             _log.debug("node %s did not probe another one: %s", helper.hex()[:8], error.message)
             return
-        if isinstance(reply, ProbedFor):
-            there = reply.reached and is_proven_alive(ask.target, self._config.network, nonce, reply.proof)
-            self._members.table.helped(ask.target, reached=there)
+        there = reply.reached and is_proven_alive(ask.target, self._config.network, nonce, reply.proof)
+        self._members.table.helped(ask.target, reached=there)
 
     async def say_goodbye(self) -> None:
         """Tell the connected nodes that this node is stopping."""

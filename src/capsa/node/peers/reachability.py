@@ -78,7 +78,7 @@ class Reachability(Component):
             except CapsaError as error:
                 log_suppressed(error, reason="Reachability stays unknown unless another peer dials back.")
                 continue
-            if isinstance(reply.body, DialledBack) and reply.body.works is not None:
+            if reply.body.works is not None:
                 found = _YES if reply.body.works else _NO
             if found == _YES:
                 break

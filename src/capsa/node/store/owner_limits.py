@@ -69,8 +69,8 @@ class Balances(Component):
         async def ask(node: NodeId) -> None:
             with suppress_and_log(CapsaError, TimeoutError, reason="The node's figure is only for display."):
                 async with asyncio.timeout(self._timing.hedge):
-                    if isinstance(reply := await self._peers.links.ask(node, GetKeptSize()), KeptSize):
-                        told[node] = reply.size
+                    reply = await self._peers.links.ask(node, GetKeptSize())
+                    told[node] = reply.size
 
         async with TaskGroup() as group:
             for node in self._peers.links.connected():

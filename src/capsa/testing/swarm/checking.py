@@ -107,7 +107,7 @@ class InvariantChecker:
         if not liars or home is None:
             return
         here = sorted(cluster.disk_records.records(cluster.host(home)) & cluster.promises.blocks)[:_PROVEN_MAX]
-        reply = await cluster.grid.attempt(home, lambda client: client.link.ask(Holders(tuple(here)), HoldersReply))
+        reply = await cluster.grid.attempt(home, lambda client: client.link.ask(Holders(tuple(here))))
         if not isinstance(reply, HoldersReply):
             return
         lines = {line.node: set(line.indexes) for line in reply.nodes}
@@ -141,7 +141,7 @@ class InvariantChecker:
             held: set[BlockId] = set()
             for start in range(0, len(blocks), _ASKED_MAX):
                 some = blocks[start : start + _ASKED_MAX]
-                reply = await client.link.ask(Holders(tuple(some), here_only=True), HoldersReply)
+                reply = await client.link.ask(Holders(tuple(some), here_only=True))
                 held.update(some[index] for line in reply.nodes for index in line.indexes)
             return held
 
@@ -309,10 +309,8 @@ class InvariantChecker:
 
 
 async def _copies(ask: Copies, client: SimulatedClient) -> CopiesReply:
-    return await client.link.ask(ask, CopiesReply)
+    return await client.link.ask(ask)
 
 
 async def _asked(client: SimulatedClient) -> tuple[StatusReply, MaintenanceStatusReply]:
-    return await client.link.ask(Status(), StatusReply), await client.link.ask(
-        MaintenanceStatus(), MaintenanceStatusReply
-    )
+    return await client.link.ask(Status()), await client.link.ask(MaintenanceStatus())

@@ -20,7 +20,6 @@ from capsa.core.control.commands import (
     Commit,
     CommitBlocks,
     Committed,
-    Done,
     EndClaims,
     HeadLockTaken,
     HeadPublished,
@@ -30,7 +29,7 @@ from capsa.core.control.commands import (
     StoreBlocks,
 )
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
-from capsa.core.messages import Message
+from capsa.core.messages import Done, Message
 from capsa.testing.swarm.disk_records import DiskRecords
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.sources import START

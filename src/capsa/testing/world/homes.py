@@ -11,7 +11,7 @@ from typing import Any
 
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import Credentials, DataDirectory, HomeContents
-from capsa.core.control.commands import Greet, Greeted
+from capsa.core.control.commands import Greet
 from capsa.core.keys import OwnerKeys
 from capsa.runtime import Clock
 from capsa.testing.world.members import Grid, SimulatedClient
@@ -29,7 +29,7 @@ def create_data_directory(grid: Grid, name: str, root: Path) -> DataDirectory:
 
 async def connect(client: SimulatedClient, home: DataDirectory, keys: OwnerKeys | None, clock: Clock) -> CommandContext:
     """Return the context for a command on a simulated node. If `keys` is None, the owner's keys are locked."""
-    facts = await client.link.ask(Greet(), Greeted)
+    facts = await client.link.ask(Greet())
     simulated: tuple[Any, Any, Any] = client.host.workers, clock, client.host.entropy
     workers, time, entropy = simulated
     return CommandContext(home, client.link, facts, workers, keys, time, entropy, workers)

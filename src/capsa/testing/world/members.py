@@ -19,15 +19,15 @@ from capsa.client.link import ControlClient
 from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.jobs import Job, PutOptions, Stored
 from capsa.client.scan.sources import StreamSource
-from capsa.core.control.commands import COMMAND_MESSAGES, Greet, Greeted
-from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
+from capsa.core.control.commands import Greet
+from capsa.core.control.status import Peers, Status
 from capsa.core.files.caps import Cap
 from capsa.core.files.pages import Shape
 from capsa.core.ids import Buffer, NetworkId
 from capsa.core.keys import DeviceKey, Ed25519Key, OwnerKeys
 from capsa.core.members.former import NetworkIdentity
 from capsa.core.members.statements import certify, found, invite, join, network_id
-from capsa.core.messages import Message
+from capsa.core.messages import Message, Request
 from capsa.core.signatures import encode_signed
 from capsa.errors import CapsaError
 from capsa.net.local import connect
@@ -163,7 +163,7 @@ def _observed(session: Session, home: str, observer: CommandObserver) -> Session
     """Return the same session, whose calls are observed."""
     call = session.call
 
-    async def heard(message: Message, payload: Sequence[Buffer] = (), **how: Any) -> Reply:
+    async def heard[R: Message](message: Request[R], payload: Sequence[Buffer] = (), **how: Any) -> Reply[R]:
         observer.asked(home, message)
         reply = await call(message, payload, **how)
         observer.answered(home, message, reply.body)
@@ -324,7 +324,7 @@ class Grid:
         async def see(client: SimulatedClient) -> None:
             async with asyncio.timeout(_MEETING_SECONDS_MAX):
                 while True:
-                    reply = await client.link.ask(Peers(), PeersReply)
+                    reply = await client.link.ask(Peers())
                     if wanted <= {line.node for line in reply.nodes if line.state == "alive"}:
                         return
                     await asyncio.sleep(_POLL_SECONDS)
@@ -344,7 +344,7 @@ class Grid:
         async def watch(client: SimulatedClient) -> None:
             async with asyncio.timeout(within):
                 while True:
-                    if not (await client.link.ask(Status(), StatusReply)).underreplicated:
+                    if not (await client.link.ask(Status())).underreplicated:
                         return
                     await asyncio.sleep(_POLL_SECONDS)
 
@@ -367,12 +367,12 @@ class Grid:
             control = f"sim://{name}:{CONTROL_PORT}"
 
             async def dial() -> Session:
-                session = await connect(host.transport, control, COMMAND_MESSAGES)
+                session = await connect(host.transport, control)
                 return session if self.observer is None else _observed(session, name, self.observer)
 
             link = ControlClient(dial)
             try:
-                facts = await link.ask(Greet(), Greeted)
+                facts = await link.ask(Greet())
                 owner = Owner(
                     member.keys, member.config.network, member.device.node, facts.copies, facts.raised_by, facts.lowered
                 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from capsa.api.home.connection import CommandContext
 from capsa.api.targets.tasks import run_task
 from capsa.client.catalog.recovery import recover
-from capsa.core.control.targets import AddTarget, TargetAdded, TargetWork, Task
+from capsa.core.control.targets import AddTarget, TargetWork, Task
 from capsa.core.targets.layout import parity_path
 from capsa.core.targets.state import state_key
 from capsa.testing.world.places import address_of
@@ -14,7 +14,7 @@ from capsa.testing.world.places import address_of
 async def add_drive(connection: CommandContext, mount: str, *, bin_days: int = 0) -> str:
     """Do as `target add` with the drive at a mount point; return the target's id."""
     request = AddTarget(address_of(mount), state_key(connection.keys), bin_days=bin_days, in_its_place=True)
-    return (await connection.link.ask(request, TargetAdded)).line.id
+    return (await connection.link.ask(request)).line.id
 
 
 async def recover_from_drive(connection: CommandContext, mount: str) -> TargetWork:

@@ -99,7 +99,7 @@ async def test_this_node_comes_first_and_the_others_by_name() -> None:
     dora, anna = replace(BEN, name="dora"), replace(BEN, name="Anna")
 
     class Link:
-        async def ask(self, message: Peers, answer: type[PeersReply]) -> PeersReply:
+        async def ask(self, message: Peers) -> PeersReply:
             return PeersReply((BEN, dora, CLEO, anna))
 
     assert [*await ask_peers(cast(ControlClient, Link()))] == [BEN, anna, dora, CLEO]
@@ -121,7 +121,9 @@ def test_a_status_that_is_fine() -> None:
 def test_a_status_names_whose_capsa_is_too_old() -> None:
     older = tuple(NamedNode(NODE, NODE, name) for name in ("Ben", "東京\nCleo", "", "Dora", "Eve"))
     lines = lines_of(replace(FINE, outdated=older), CARED, LOCKED, 200)
-    assert lines[0].startswith("degraded: The computers Ben, Dora, Eve, aaaqeayeauda and 東京\\x0aCleo count as offline")
+    assert lines[0].startswith(
+        "degraded: The computers Ben, Dora, Eve, aaaqeayeauda and 東京\\x0aCleo count as offline"
+    )
     assert lines[-1] == (
         "  too old    Ben (aaaqeayeauda), 東京\\x0aCleo (aaaqeayeauda), - (aaaqeayeauda) and 2 more:"
         " capsa must be upgraded there"

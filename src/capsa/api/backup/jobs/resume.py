@@ -79,7 +79,7 @@ from capsa.core.backup.records import FolderRecord, describe_pinned, describe_sc
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.catalog.notes import read_attributes
-from capsa.core.control.catalog import MembersSynced, SyncWithMembers
+from capsa.core.control.catalog import SyncWithMembers
 from capsa.core.files.names import SEPARATOR, spellings
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import UNFINISHED, Selection
@@ -422,7 +422,7 @@ async def _find(connection: CommandContext, stored_path: str, *states: str, devi
         web="If that one is lost, replace it first.",
         computer=computer,
     )
-    heard = await connection.link.ask(SyncWithMembers(), MembersSynced)
+    heard = await connection.link.ask(SyncWithMembers())
     if heard.others and not heard.answered:
         hint += "That needs a member to be online, and none answers now."
         if targets := [line.name for line in await ask_targets(connection)]:

@@ -21,7 +21,7 @@ from capsa.client.files.blocks import unless_unreadable
 from capsa.client.scan.jobs import Job, Stored
 from capsa.client.scan.scanner import CHANGES_MAX, Scan
 from capsa.core.backup.settings import BackupSettings
-from capsa.core.control.commands import Greet, Greeted
+from capsa.core.control.commands import Greet
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.names import SEPARATOR
 from capsa.runtime import Lane
@@ -149,7 +149,7 @@ class FolderChanges:
         if has_sole_targets and not local_copy and await self._may_leave_for_targets(cached):
             scan.compare_all()
             return Unchanged()
-        is_alone = (await connection.link.ask(Greet(), Greeted)).members < 2
+        is_alone = (await connection.link.ask(Greet())).members < 2
         if is_intact and is_alone and (has_sole_targets or not cached.has_remote):
             unchanged.copies, unchanged.remote_copies = Copies(1, wanted), Copies(0, wanted - 1)
             unchanged.remote = unchanged.size if cached.has_remote and not local_copy else 0

@@ -64,7 +64,7 @@ async def inspect_process(home: DataDirectory) -> Process:
     with closing(link_to_node(home)) as link:
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
-                facts = await link.ask(c.Greet(), c.Greeted)
+                facts = await link.ask(c.Greet())
         except (CapsaError, TimeoutError) as error:
             holder = _describe_lock_holder(home)
             # Without a process in the data directory, no answer is the expected result.
@@ -92,7 +92,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
         link = connection.link
         status = await ask_status(link)
         lines = await ask_peers(link)
-        facts = await link.ask(q.Examine(), q.Examined)
+        facts = await link.ask(q.Examine())
         others = [line for line in lines if line.node != connection.home.node]
         findings = [machine.check_clock(time.time(), newest_file=newest_file(root), ahead=facts.clocks_ahead)]
         # The probes run concurrently, because each may have to wait for addresses that do not answer.
@@ -156,12 +156,12 @@ async def _probe_offline_peers(link: ControlClient, others: Sequence[q.PeerLine]
 
 async def _routes(link: ControlClient) -> Sequence[q.ProbedNode]:
     """Return which addresses of the other nodes are reachable."""
-    return (await link.ask(q.ProbeAddresses(), q.AddressesProbed)).nodes
+    return (await link.ask(q.ProbeAddresses())).nodes
 
 
 async def _probe(link: ControlClient, probes: Sequence[tuple[str, str, bytes]]) -> list[judge.Answer]:
     async def probe(whose: str, address: str, node: bytes) -> judge.Answer:
-        reply = await link.ask(q.Probe(address, node), q.Probed)
+        reply = await link.ask(q.Probe(address, node))
         return judge.Answer(whose, address, reply.outcome)
 
     async with TaskGroup() as group:

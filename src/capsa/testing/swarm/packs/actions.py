@@ -17,7 +17,7 @@ from capsa.client.compaction.survey import CompactionRules, Survey
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.scan.jobs import PutOptions, Stored, ignore_progress
 from capsa.core.catalog.moves import Route
-from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.control.commands import EmptyBin
 from capsa.core.files.pack_usage import Rewrite
 from capsa.errors import IntegrityError, NotFoundError
 from capsa.testing.swarm.contents import CANARY, content
@@ -174,7 +174,7 @@ class Actions:
     async def _empty(self, home: str, rng: random.Random, client: SimulatedClient) -> bool:
         self._model.emptied = math.inf
         for one in self._cluster.homes:
-            await self._cluster.run(one, lambda other: other.link.ask(EmptyBin(), BinEmptied))
+            await self._cluster.run(one, lambda other: other.link.ask(EmptyBin()))
         self._model.emptied = _now()
         return True
 

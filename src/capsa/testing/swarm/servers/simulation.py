@@ -19,7 +19,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.results import File
 from capsa.client.commit.holders import NoHolderError
 from capsa.client.scan.jobs import Job, PutOptions, ignore_progress
-from capsa.core.control.status import Holders, HoldersReply
+from capsa.core.control.status import Holders
 from capsa.core.health.files import Safety
 from capsa.errors import CapsaError, IncompleteError, NoSpaceError, NotFoundError, RefusedError, UnreachableError
 from capsa.testing.swarm.coverage import Coverage
@@ -196,7 +196,7 @@ class ServersSimulation:
             return False
         servers = self._servers
         healthy = {servers.grid.members[home].device.node for home in servers.homes if home not in servers.sick}
-        reply = await connection.link.ask(Holders((current.cap.root,)), HoldersReply)
+        reply = await connection.link.ask(Holders((current.cap.root,)))
         return healthy.isdisjoint(line.node for line in reply.nodes)
 
     async def _check_fresh(self, action: Action, written: Set[bytes], connection: CommandContext) -> None:

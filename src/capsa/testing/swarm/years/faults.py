@@ -13,7 +13,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import Revocation, revoke
 from capsa.client.catalog.recovery import recover
-from capsa.core.control.commands import Greet, Greeted
+from capsa.core.control.commands import Greet
 from capsa.core.ids import format_id
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import GOSSIP_SECONDS, QUICK, Cluster, Command, now
@@ -72,7 +72,7 @@ class FaultInjector:
 
         async def work(connection: CommandContext) -> bool:
             for _ in range(_ADMISSION_SECONDS):
-                if (await connection.link.ask(Greet(), Greeted)).admitted:
+                if (await connection.link.ask(Greet())).admitted:
                     return bool((await recover(connection.link, connection.owner())).answered)
                 await asyncio.sleep(1)
             return False

@@ -19,6 +19,7 @@ from capsa.core.messages import (
     Inventory,
     Message,
     Parts,
+    Request,
     Sync,
 )
 from capsa.core.signatures import encode_signed, sign
@@ -58,7 +59,7 @@ def oversized_answer(session: Session, rng: random.Random) -> Answer:
     return Got(), ()
 
 
-def oversized_request(rng: random.Random) -> Message:
+def oversized_request(rng: random.Random) -> Request[Message]:
     """Return a request with more than the limits allow."""
     match rng.randrange(3):
         case 0:

@@ -7,11 +7,11 @@ import random
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from capsa.core.ids import Buffer
 from capsa.core.keys import OwnerKeys
-from capsa.core.messages import Message, Sync
+from capsa.core.messages import Message, Request, Sync
 from capsa.core.wire.envelope import Codec
 from capsa.errors import CapsaError
 from capsa.net.base import Transport
@@ -94,17 +94,17 @@ class _LyingSession(Session):
         self._heads = heads
         self._honest = handler
 
-    async def call(
+    async def call[R: Message](
         self,
-        message: Message,
+        message: Request[R],
         payload: Sequence[Buffer] = (),
         *,
         timeout: float | None,
         while_moving: bool = True,
         answer_size: int = 0,
-    ) -> Reply:
+    ) -> Reply[R]:
         if isinstance(message, Sync):
-            message = self._heads.distort(message)
+            message = cast("Request[R]", self._heads.distort(message))
         reply = await super().call(
             message, payload, timeout=timeout, while_moving=while_moving, answer_size=answer_size
         )
