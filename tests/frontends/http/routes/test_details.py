@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from capsa.frontends.http.routes.files import content_headers
 from tests.frontends.http.conftest import Site
 
 pytestmark = pytest.mark.steady
@@ -41,13 +42,15 @@ def test_what_is_no_path_is_refused_in_a_sentence(site: Site, written: str) -> N
     assert answer.json["title"].endswith(".")
 
 
-@pytest.mark.parametrize(
-    ("content", "charset"),
-    [("søster".encode(), "; charset=utf-8"), ("søster".encode("utf-16"), "; charset=utf-16"), (b"s\xf8ster", "")],
-)
-def test_a_text_tells_its_encoding(site: Site, content: bytes, charset: str) -> None:
-    site.file("PUT", "text.txt", content)
-    assert site.file("GET", "text.txt").headers["content-type"] == f"text/plain{charset}"
+@pytest.mark.parametrize("method", ["GET", "HEAD"])
+def test_a_text_file_is_declared_as_utf_8(site: Site, method: str) -> None:
+    site.file("PUT", "text.txt", "søster".encode())
+    assert site.file(method, "text.txt").headers["content-type"] == "text/plain; charset=utf-8"
+
+
+@pytest.mark.parametrize("media_type", ["text/plain; charset=KOI8-R", "image/png"])
+def test_no_charset_is_added_to_a_type_that_has_one_or_is_not_text(media_type: str) -> None:
+    assert content_headers("name", media_type, download=False)["content-type"] == media_type
 
 
 def test_an_empty_file_is_one(site: Site) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import math
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -33,8 +32,6 @@ LARGE_SIZE: Final = 1024 * 1024
 
 From this size on, curl sends `Expect: 100-continue`, and waits before it sends the content.
 """
-_CHARSET_SAMPLE_SIZE: Final = 4096
-"""The number of bytes at the start of a text file that are read to detect its encoding."""
 _INLINE_TYPES: Final = ("image/", "video/", "audio/", "text/plain", "application/pdf")
 """The media types that a browser may display inline. Others are downloaded, since HTML and SVG can run scripts."""
 _NO_PLAIN_NAME: Final = re.compile(r"[^A-Za-z0-9 ._()+-]")
@@ -270,27 +267,7 @@ async def send_content(
     if request.method == "HEAD":
         return Response(status_code=status, headers=headers)
     stored = await open_file()
-    if headers["content-type"].startswith("text/"):
-        headers["content-type"] += await _charset_of(stored)
     return StreamingResponse(stored.pieces(wanted, _PIECE), status, headers)
-
-
-async def _charset_of(stored: AsyncStoredFile) -> str:
-    """Detect UTF-8 or UTF-16 in a text file, and return the `; charset=…` suffix for its type, or an empty string.
-
-    Without a charset, browsers assume Windows-1252.
-    """
-    try:
-        begins = await stored.read(_CHARSET_SAMPLE_SIZE)
-    except BaseException:
-        await stored.close()
-        raise
-    if begins.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return "; charset=utf-16"
-    with suppress(UnicodeDecodeError):
-        codecs.getincrementaldecoder("utf-8")().decode(begins)
-        return "; charset=utf-8"
-    return ""
 
 
 async def check_conditions(call: Call, path: str, conditions: Conditions) -> Callable[[str | None], bool] | None:
@@ -351,6 +328,9 @@ def content_headers(name: str, media_type: str, *, download: bool) -> dict[str, 
     # The media type of a shared file comes from another member, and so cannot be trusted.
     if not _MEDIA_TYPE.fullmatch(media_type):
         media_type = "application/octet-stream"
+    # Without a charset, browsers assume Windows-1252. They let a byte-order mark override this header.
+    if media_type.startswith("text/") and "charset=" not in media_type:
+        media_type += "; charset=utf-8"
     shown = media_type.startswith(_INLINE_TYPES) and not media_type.startswith(_SCRIPTABLE_TYPES) and not download
     # This ASCII name is for clients that ignore `filename*`, such as curl.
     plain = _NO_PLAIN_NAME.sub("_", name)
