@@ -117,6 +117,12 @@ def test_another_person_of_the_same_name_joins(ann: Site, page: Page) -> None:
     expect(page.get_by_role("heading", name="Welcome, Ann")).to_be_visible(timeout=START_MS)
 
 
+def test_a_file_in_another_encoding_is_refused_by_name(page: Page) -> None:
+    page.get_by_role("button", name="I was invited").click()
+    choose(page, "invite.txt", "text/plain", "an invite".encode("utf-16-le"))
+    expect(page.get_by_text("invite.txt is not UTF-8 text.")).to_be_visible()
+
+
 def test_a_kit_that_is_given_as_an_invite_leads_back_and_is_not_kept(page: Page) -> None:
     kit = Kit(KIT.owner, "Ann", "Ann", KIT.made, KIT.words, card(0))
     page.get_by_role("button", name="I was invited").click()

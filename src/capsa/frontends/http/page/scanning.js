@@ -16,8 +16,7 @@ export async function readFile() {
     const chooser = h("input", { type: "file", onchange: () => resolve(chooser.files[0]) });
     chooser.click();
   });
-  // Only the ASCII text matters: in UTF-16, that has a zero byte beside each character.
-  if (!file.type.startsWith("image/")) return (await file.slice(0, SIZE_MAX).text()).replace(/[\0\ufffd]/g, "");
+  if (!file.type.startsWith("image/")) return await readText(file);
   const photo = await createImageBitmap(file).catch(() => {
     throw new Problem({ title: "This browser cannot open this picture.", hint: "Save it as JPEG or PNG." });
   });
@@ -26,6 +25,18 @@ export async function readFile() {
     if (text) return text;
   }
   throw new Problem({ title: "No code of capsa can be read in this picture.", hint: "Take a sharp photo of the code alone, from the front." });
+}
+
+// Decode UTF-8, or UTF-16 with a byte-order mark. Unlike `Blob.text`, a `FileReader` honours the mark.
+async function readText(file) {
+  const text = await new Promise((resolve, reject) => {
+    const reader = new FileReader();
+    reader.onload = () => resolve(reader.result);
+    reader.onerror = () => reject(reader.error);
+    reader.readAsText(file.slice(0, SIZE_MAX));
+  });
+  if (/[\0\ufffd]/.test(text)) throw new Problem({ title: `${file.name} is not UTF-8 text.`, hint: "Save it as plain text in UTF-8." });
+  return text;
 }
 
 // Few browsers read codes by themselves, and none on Linux.
