@@ -33,6 +33,7 @@ PURE = {
         "blake3",
         "cryptography",
         "msgspec",
+        "webencodings",
         "capsa.advice",
         "capsa.core",
         "capsa.errors",

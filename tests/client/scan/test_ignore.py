@@ -122,14 +122,21 @@ def test_a_file_of_patterns_has_a_bound_and_is_text() -> None:
     assert NO_RULES.within("", line + b"\nfoo", "there").exclude("foo", is_folder=False)
     with pytest.raises(UsageError, match="there has more than 1048576 bytes"):
         NO_RULES.within("", line + b"\n food", "there")
-    with pytest.raises(UsageError, match="there is not plain text"):  # git would exclude everything
+    with pytest.raises(UsageError, match="there is not UTF-8 text"):  # git would exclude everything
         NO_RULES.within("", b"secret\n" + "*.log\n".encode("utf-16-le"), "there")
 
 
-def test_bytes_that_are_not_utf_8_match_the_same_bytes() -> None:
-    rules = NO_RULES.within("s\udcfc\u00df", b"# f\xfcr Ann\n/caf\xe9\n", "there")
+@pytest.mark.parametrize("pattern", ["/caf?", "/caf[!a-z]"])
+def test_a_wildcard_matches_a_byte_of_a_name_that_is_not_utf_8(pattern: str) -> None:
+    rules = NO_RULES.within("s\udcfc\u00df", pattern.encode(), "there")
     assert rules.exclude("s\udcfc\u00df/caf\udce9", is_folder=False)
     assert not rules.exclude("s\udcfc\u00df/café", is_folder=False)
+
+
+def test_a_pattern_of_the_command_line_matches_the_same_bytes_that_are_not_utf_8() -> None:
+    rules = Rules.of(["caf\udce9"])
+    assert rules.exclude("caf\udce9", is_folder=False)
+    assert not rules.exclude("caf\udce8", is_folder=False)
 
 
 @pytest.mark.parametrize("pattern", ["*a" * 60 + "*b", "**/a*/" * 30 + "b", "**/" * 60 + "b", "*a*a/" * 59 + "b"])
@@ -142,7 +149,7 @@ def test_without_patterns_nothing_is_excluded() -> None:
     assert not NO_RULES.exclude("anything", is_folder=True)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 def test_a_list_is_read_however_an_editor_saved_it(encoding: str, end: str) -> None:
     """Misread, it would leave out nothing, and store what was meant to stay at home."""

@@ -70,6 +70,8 @@ def plant(rng, folder, depth):
     lines = [line_like(rng, rng.choice(files).rsplit(b"/", rng.randrange(2))[0]) for _ in range(2)]
     end = rng.choice([b"\n", b"\r\n"])
     content = b"".join(line + end for line in lines if not UNSETTLED.match(line))
+    # Names may have any bytes, but capsa reads only patterns in UTF-8.
+    content = content.decode(errors="replace").replace("\ufffd", "?").encode()
     for name in (".gitignore", ".capsaignore"):
         (folder / name).write_bytes((b"\xef\xbb\xbf" if len(content) % 5 == 0 else b"") + content)
     return files

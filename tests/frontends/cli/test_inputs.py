@@ -14,8 +14,8 @@ from capsa.frontends.cli.parser import parse
 from tests.core.genuine import CARD
 
 
-def test_a_file_is_read_whatever_editor_saved_it(tmp_path: Path) -> None:
-    for encoding in ("utf-8", "utf-16", "cp1252"):
+def test_a_file_is_read_with_or_without_a_byte_order_mark(tmp_path: Path) -> None:
+    for encoding in ("utf-8", "utf-8-sig", "utf-16"):
         (tmp_path / "f").write_text("Jörg's words", encoding=encoding)
         assert read_text(str(tmp_path / "f")) == "Jörg's words"
 
@@ -24,7 +24,15 @@ def test_what_cannot_be_one_is_refused_with_the_cause(tmp_path: Path) -> None:
     (tmp_path / "huge").touch()
     os.truncate(tmp_path / "huge", 5 * 10**9)
     (tmp_path / "empty").write_text(" \n")
-    for name, says in (("huge", "too long"), ("empty", "is empty"), (".", "folder"), ("absent", "cannot be read")):
+    (tmp_path / "western").write_text("Jörg's words", encoding="cp1252")
+    causes = {
+        "huge": "too long",
+        "empty": "is empty",
+        "western": "western is not UTF-8",
+        ".": "folder",
+        "absent": "cannot be read",
+    }
+    for name, says in causes.items():
         with pytest.raises(CapsaError, match=says) as raised:
             read_text(str(tmp_path / name))
         assert raised.value.hint

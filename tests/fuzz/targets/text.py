@@ -149,7 +149,7 @@ def _passphrase(data: bytes) -> None:
 
 def _kit(data: bytes) -> None:
     """Read as `recover` reads it: its words, then its card."""
-    text = decode_text(data, "The kit", ascii_matters=True)
+    text = decode_text(data, "The kit")
     with suppress(CapsaError):
         entropy = read_phrase(text)
         assert read_phrase(phrase_of(entropy)) == entropy

@@ -75,7 +75,7 @@ def parse_credentials(data: bytes) -> Credentials:
     """Read a credentials file in any form that `find_access_key` knows; raises `UsageError`."""
     if len(data) > CREDENTIALS_SIZE_MAX:
         raise UsageError(f"{SUBJECT} is too long.", FORM_HINT)
-    return Credentials(**find_access_key(decode_text(data, SUBJECT, ascii_matters=True)))
+    return Credentials(**find_access_key(decode_text(data, SUBJECT)))
 
 
 def region_of(setting: str | None) -> str:

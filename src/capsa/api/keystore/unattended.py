@@ -87,7 +87,9 @@ async def open_unattended(connection: CommandContext) -> OwnerKeys:
         try:
             return await _FileUnlocker(path)(home, connection.link)
         except CapsaError as error:
-            locked = StaleFileError(f"{path} does not unlock the keys: {error.message}")
+            # A `UsageError` is about the file's content, and its hint says how to correct that.
+            hint = error.advice if isinstance(error, UsageError) else ""
+            locked = StaleFileError(f"{path} does not unlock the keys: {error.message}", hint)
     if (entropy := await asyncio.to_thread(recall_keys, home)) is None:
         raise locked
     return OwnerKeys.from_entropy(entropy)

@@ -18,7 +18,7 @@ from capsa.core.files.names import SEPARATOR, folders_of, last_part
 from capsa.core.files.pages import Kind
 from capsa.core.snapshots.exclusions import ExclusionPolicy
 from capsa.core.snapshots.runs import RunRecord
-from capsa.errors import RefusedError
+from capsa.errors import RefusedError, UsageError
 
 _NOTHING_DELETED: Final = "Nothing in this folder was deleted."
 
@@ -85,7 +85,14 @@ class SnapshotExclusions:
         if path in self._left_out or (file and file.size > IGNORE_SIZE_MAX):
             return evaluator.with_lost_ignore_file()
         if file and file.kind is Kind.FILE:
-            return evaluator.with_findings(evaluator.rules.within(evaluator.folder, await self._read(file), path), None)
+            content = await self._read(file)
+            try:
+                rules = evaluator.rules.within(evaluator.folder, content, path)
+            except UsageError:
+                message = f"Its {IGNORE_FILE} is not UTF-8 text, so the backup does not tell which files were excluded."
+                self.unclear[folder] = RefusedError(message, _NOTHING_DELETED)
+                return evaluator.with_lost_ignore_file()
+            return evaluator.with_findings(rules, None)
         return evaluator
 
     async def _has_marker(self, folder: str, tag: str) -> bool:

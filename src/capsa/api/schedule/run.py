@@ -79,7 +79,7 @@ async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
             await store_settings(connection)
             return Run()
     except StaleFileError as error:
-        return Run(problem=as_note(error.message))
+        return Run(problem=as_note(error.message), advice=error.advice.edited(escaped))
     except LockedError:
         return Run(problem="the keys were locked", locked=True, advice=UNLOCK_FOR_BACKUPS)
     except CapsaError as error:

@@ -12,15 +12,7 @@ from typing import Final
 
 from capsa.advice import at_terminal
 from capsa.client.files.disk_paths import status_of
-from capsa.client.scan.exclusions import (
-    IGNORE_SIZE_MAX,
-    decode_patterns,
-    describe_other_encoding,
-    folded,
-    is_utf8,
-    rooted,
-    shown_pattern,
-)
+from capsa.client.scan.exclusions import IGNORE_SIZE_MAX, decode_patterns, folded, rooted
 from capsa.core.files.gitignore import MalformedPatternError
 from capsa.core.files.restic_patterns import ResticPatterns, expand_variables, with_alias
 from capsa.errors import UsageError, from_os_error
@@ -133,13 +125,7 @@ def _parse(text: str, path: str, warn: Callable[[str], None], *, for_node: bool)
 
     lines = [line for line in map(str.strip, text.split("\n" if "\n" in text else "\r")) if line and line[0] != "#"]
     for line in lines:
-        if not is_utf8(line):
-            # Only in a file with Unix line ends can these bytes be meant literally. For any other file, the code page
-            # would have to be guessed.
-            if "\r" in text or "\n" not in text or HAS_WINDOWS_NAMES:
-                raise UsageError(f"{path}: {shown_pattern(line)} is not UTF-8 text.", "Save the file again in UTF-8.")
-            warn(describe_other_encoding(path, line))
-        elif line.removeprefix("!").startswith("~/"):
+        if line.removeprefix("!").startswith("~/"):
             warn(f"{path}: {line!r} matches only in a folder called ~. Write $HOME for your home directory.")
         elif re.search(r"\s# ", line):
             warn(f"{path}: the comment in {line!r} is part of the pattern. Move it to a line of its own.")

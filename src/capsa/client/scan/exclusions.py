@@ -6,7 +6,6 @@ does not enter excluded folders. On Windows, case is ignored, and outside of `.c
 
 from __future__ import annotations
 
-import codecs
 import os
 import re
 import unicodedata
@@ -132,7 +131,8 @@ class Rules(Struct, frozen=True):
     def within(self, folder: str, content: bytes, where: str) -> Rules:
         """Return these rules and those of a folder's `.capsaignore`; the tree's own top is the folder ``""``.
 
-        Malformed patterns match nothing, as in git. `UsageError` names the file by `where` if it is too long or binary.
+        Malformed patterns match nothing, as in git. Raises `UsageError`, which names the file by `where`, if it is too
+        long or cannot be decoded.
         """
         level = _Level.of(len(_encoded(folder)) + 1 if folder else 0, _parse_file(content, where, self.warn))
         return replace(self, levels=(*self.levels[: self.given], level, *self.levels[self.given :]))
@@ -358,42 +358,17 @@ def _parse_given(pattern: str) -> IgnorePattern | None:
 
 
 def decode_patterns(content: bytes, where: str) -> str:
-    """Decode an exclude file, detecting UTF-16 and UTF-32. `where` names the file in errors.
-
-    Git ends a line at a zero byte, so an undetected `*.log` in UTF-16 would become `*`, and exclude everything.
-    """
+    """Decode an exclude file. Raises `UsageError`, which names the file by `where`, if it is too long or not text."""
     if len(content) > IGNORE_SIZE_MAX:
         raise UsageError(f"{where} has more than {IGNORE_SIZE_MAX} bytes.", "Write fewer, broader patterns.")
-    is_marked = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE))
-    if not is_marked and b"\0" not in content:
-        return content.removeprefix(codecs.BOM_UTF8).decode("utf-8", "surrogateescape")
-    text = decode_text(content, where)
-    # A file has mixed encodings after PowerShell's `>>` has appended UTF-16 to it.
-    if not is_marked and text.count("\n") != content.count(b"\n"):
-        raise UsageError(f"{where} is partly in UTF-16.", "Save it again as plain text in UTF-8.")
-    return text
-
-
-def is_utf8(line: str) -> bool:
-    """Whether a line from `decode_patterns` was valid UTF-8, and so has no escaped bytes."""
-    return not re.search("[\udc80-\udcff]", line)
-
-
-def shown_pattern(line: str) -> str:
-    """Return a line from `decode_patterns` in quotation marks, with a replacement character for each invalid byte."""
-    return repr(line.encode("utf-8", "surrogateescape").decode(errors="replace"))
-
-
-def describe_other_encoding(where: str, line: str) -> str:
-    """Return the warning for a pattern that is not UTF-8. It still applies, since names on Linux can have any bytes."""
-    return f"{where}: {shown_pattern(line)} is not UTF-8, so it matches no ordinary name. Save the file in UTF-8."
+    return decode_text(content, where)
 
 
 def _parse_file(content: bytes, where: str, warn: Callable[[str], None]) -> Iterator[IgnorePattern | None]:
     encoded, folder = _encoded(decode_patterns(content, where)), Path(where).parent.absolute()
     for ended in encoded.split(b"\n") if b"\n" in encoded else _LONE_CR.split(encoded):
         line = ended.removesuffix(b"\r")
-        text = line.decode(errors="replace")
+        text = line.decode()
         try:
             pattern = parse_line(line)
         except MalformedPatternError:
@@ -401,8 +376,6 @@ def _parse_file(content: bytes, where: str, warn: Callable[[str], None]) -> Iter
             continue
         if pattern is not None and (reason := _why_futile(text.removeprefix(_NOT), folder)):
             warn(f"{where}: {text!r} matches nothing: {reason}.")
-        elif pattern is not None and not is_utf8(exact := line.decode(errors="surrogateescape")):
-            warn(describe_other_encoding(where, exact))
         yield pattern
 
 

@@ -39,8 +39,8 @@ def check_stdin(options: Namespace) -> None:
 def read_stored_paths_as_utf8(options: Namespace) -> None:
     """Decode the stored paths and patterns in the options as UTF-8, even if the locale has another encoding.
 
-    The shell takes file names from the disk, where they are usually UTF-8. Text that is not valid UTF-8, such as the
-    input of a Latin-1 terminal, keeps the locale's decoding.
+    The shell takes file names from the disk, where they are usually UTF-8. Invalid bytes are escaped as in a UTF-8
+    locale (PEP 383).
     """
     if sys.getfilesystemencoding() != "utf-8":
         for name in _STORED_PATH_OPTIONS:
@@ -70,10 +70,7 @@ def _is_path(text: str) -> bool:
 
 
 def _as_utf8(text: str) -> str:
-    try:
-        return os.fsencode(text).decode()
-    except UnicodeError:
-        return text
+    return os.fsencode(text).decode("utf-8", "surrogateescape")
 
 
 def whole_number(text: str, what: str) -> int:
@@ -105,10 +102,10 @@ def read_pasted(given: str, what: str) -> str:
 def read_text(source: str) -> str:
     """Read a small text file with a cap, recovery words or the like; `-` means stdin.
 
-    Only ASCII characters are sure to be decoded correctly. Raises `UsageError` if the input is empty, is not text or is
-    longer than `TEXT_SIZE_MAX`, and errors such as `NotFoundError` if it cannot be read.
+    Raises `UsageError` if the input is empty, cannot be decoded or is longer than `TEXT_SIZE_MAX`, and errors such as
+    `NotFoundError` if it cannot be read.
     """
-    from capsa.core.text.charsets import decode_text, with_mail_parts
+    from capsa.core.text.charsets import decode_text
 
     where = "The input on stdin" if source == STDIN else source
     try:
@@ -125,7 +122,7 @@ def read_text(source: str) -> str:
         raise from_os_error(error, f"{where} cannot be read", "Check the path.") from None
     if len(data) > TEXT_SIZE_MAX:
         raise UsageError(f"{where} is too long.", "Check that it is the right file: at most 1 MiB is allowed.")
-    text = with_mail_parts(decode_text(data, where, ascii_matters=True))
+    text = decode_text(data, where)
     if not text.strip():
         raise UsageError(f"{where} is empty.", "Check the output of the command that should have written it.")
     return text

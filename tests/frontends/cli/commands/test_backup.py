@@ -303,7 +303,10 @@ def test_keys_with_a_passphrase_need_a_lasting_way_before_anything_is_scheduled(
     assert (night(ann).problem, ann("ls", code=9).code) == ("", 9)
     file.rename(tmp_path / "unplugged")
     assert "does not unlock the keys" in night(ann).problem
-    (tmp_path / "unplugged").rename(file)
+    file.write_bytes("correct horse battery".encode("utf-16-le"))
+    refused = night(ann)
+    assert "is not UTF-8 text" in refused.problem and "Save it" in refused.advice.text
+    (tmp_path / "unplugged").replace(file)
     ann("lock", "--unattended")
     assert night(ann).locked
     assert night(ann, CREDENTIALS_DIRECTORY=str(tmp_path)).problem == ""

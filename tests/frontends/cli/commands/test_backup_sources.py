@@ -76,13 +76,19 @@ def test_a_folder_is_stored_by_way_of_a_link_although_its_real_path_is_excluded(
     assert ann.keys() == ALL
 
 
-def test_patterns_in_a_windows_code_page_are_never_ignored_silently(ann):
+def test_an_exclude_file_in_a_windows_code_page_is_refused(ann):
     Path("list").write_bytes("Bücher\r\n".encode("cp1252"))
-    assert "UTF-8" in ann("backup", "docs", "--exclude-file", "list", code=2).stderr
-    Path("list").write_bytes("# Bücher\r\nsub\r\n".encode("cp1252"))
-    assert not ann.backup("--exclude-file", "list")["warnings"]
-    Path("docs/.capsaignore").write_bytes("Bücher\r\n".encode("cp1252"))
-    assert "not UTF-8" in ann.backup()["warnings"][0]
+    assert "list is not UTF-8 text" in ann("backup", "docs", "--exclude-file", "list", code=2).stderr
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize(("folder", "content"), [("docs", "*.log".encode("utf-16-le")), ("docs/sub", b"caf\xe9")])
+def test_an_ignore_file_that_cannot_be_decoded_fails_the_backup_and_keeps_the_stored_files(ann, folder, content):
+    ann.backup()
+    Path(folder, ".capsaignore").write_bytes(content)
+    done = ann.backup("--keep-last", "1", code=1)
+    assert ".capsaignore is not UTF-8 text" in done["failure"]
+    assert ann.keys("--at", done["snapshot"]["id"]) == ALL
 
 
 @pytest.mark.parametrize(("tag", "left"), [(".nobackup", "/.nobackup"), (".git/HEAD", "")])

@@ -131,6 +131,23 @@ def test_restore_delete_spares_the_files_of_an_ignore_file_that_is_neither_store
     assert read(ann.docs) == {"a": "a", "b": "b", "sub/c": "c", "sub/secret": "secret"}
 
 
+@pytest.mark.safety
+@pytest.mark.parametrize("encoding", ["cp1252", "utf-16-le", "utf-32"])
+def test_restore_delete_spares_the_folder_of_a_stored_ignore_file_that_cannot_be_decoded(ann, monkeypatch, encoding):
+    excluded = {"sub/Bücher": "never stored", "sub/inner/Bücher": "never stored"}
+    write(ann.docs, excluded)
+    (ann.docs / "sub" / ".capsaignore").write_bytes("Bücher\n".encode(encoding))
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr("capsa.client.scan.exclusions.decode_text", lambda data, _: data.decode(encoding))
+        ann.backup()
+    assert ann.keys().isdisjoint(f"docs/{name}" for name in excluded)
+    # The ignore file on the disk excludes nothing, so only the stored one can protect the files.
+    write(ann.docs, {"later": "later", "sub/c": "changed", "sub/.capsaignore": ""})
+    assert ".capsaignore is not UTF-8 text" in ann(*MIRROR, code=1).stderr
+    (ann.docs / "sub" / ".capsaignore").unlink()
+    assert read(ann.docs) == {"a": "a", "b": "b", "sub/c": "c", **excluded}
+
+
 @pytest.mark.full
 def test_restore_delete_recognises_more_cache_folders_than_the_snapshot_can_name(ann):
     folders = [f"projects/a project with a rather long name, number {number}/target" for number in range(300)]

@@ -124,3 +124,11 @@ def test_an_error_in_the_settings_does_not_bring_a_command_into_the_bundle(alone
     (alone.home / "capsa.toml").write_text(f"[[keep]]\nfolder = '/dump'\n{line}\n", encoding="utf-8")
     text = bundled(alone, tmp_path / "bundle.zip")
     assert "48392017" not in text and "thief" not in text
+
+
+@pytest.mark.gate
+def test_a_command_is_redacted_in_the_log_although_the_settings_are_not_utf_8(alone, tmp_path, monkeypatch):
+    (alone.home / "capsa.toml").write_text("# Jörg\n[[keep]]\nbefore = 'login thief'\n", encoding="cp1252")
+    monkeypatch.setattr("capsa.frontends.cli.support.contents._service_log", lambda root: "access denied for thief")
+    text = bundled(alone, tmp_path / "bundle.zip")
+    assert "access denied for" in text and "thief" not in text

@@ -226,6 +226,22 @@ def test_keys_that_were_sealed_with_all_of_a_file_open_with_it(
     assert run(capsys, "ls")[0] == 0
 
 
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-32", "cp1252"])
+def test_a_passphrase_file_in_another_encoding_works_once_it_is_saved_in_utf_8(
+    folder: Path, capsys: pytest.CaptureFixture[str], encoding: str
+) -> None:
+    passphrase = "Jörgs lange Wörter"
+    make_locked(folder / "home", passphrase)
+    capsys.readouterr()
+    Path("secret.txt").write_text(f"{passphrase}\n", encoding=encoding)
+    code, _, said = run(capsys, "ls", "--passphrase-file", "secret.txt")
+    assert code == 2
+    assert "secret.txt is not UTF-8 text." in said
+    assert "Save it as plain text in UTF-8." in said
+    Path("secret.txt").write_text(f"{passphrase}\n", encoding="utf-8")
+    assert run(capsys, "ls", "--passphrase-file", "secret.txt")[0] == 0
+
+
 def test_a_passphrase_comes_through_a_pipe(locked: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """As `<(pass show capsa)` hands it over."""
     ours, theirs = os.pipe()

@@ -162,7 +162,8 @@ def _commands(root: Path) -> list[str]:
         ),
         (root / "capsa.toml").open("rb") as file,
     ):
-        lines = decode_text(file.read(_LOG_SIZE_MAX), "capsa.toml", ascii_matters=True).splitlines()
+        # One invalid byte must not keep all the other values from being redacted.
+        lines = decode_text(file.read(_LOG_SIZE_MAX), "capsa.toml", errors="replace").splitlines()
         return [line.split("=", 1)[-1].strip(" \"'“”„‘’") for line in lines if not line.startswith("#")]
     return []
 
