@@ -22,6 +22,7 @@ def test_text_takes_so_many_cells(text: str, width: int) -> None:
         ("日本語", 5, "日本…"),
         ("日本語", 4, "日…"),
         ("e\u0301e\u0301e\u0301", 2, "e\u0301…"),
+        ("🇩🇪🇫🇷🇮🇹", 4, "🇩🇪…"),
         ("abc", 1, "…"),
         ("abc", 0, ""),
         ("abc", -1, ""),

@@ -2,36 +2,31 @@
 
 from __future__ import annotations
 
-import unicodedata
 from typing import Final
 
 CUT: Final = "…"
-_ZERO_WIDTH_CATEGORIES: Final = {"Mn", "Me", "Cf"}
-"""The Unicode categories of zero-width characters."""
-_EMOJI_SELECTOR: Final = "\ufe0f"
-"""The emoji variation selector, which may make the preceding character twice as wide."""
 
 
 def cells(text: str) -> int:
-    """Return the display width of a text in terminal cells. The width of joined emoji may be overestimated.
+    """Return the display width of a text in terminal cells. Characters of ambiguous width count as narrow.
 
-    The text must not contain escape sequences. Widths follow Unicode's East Asian Width (UAX 11), and ambiguous
-    characters count as narrow.
+    The text must not contain escape sequences.
     """
-    return len(text) if text.isascii() else sum(map(_cells_of, text))
+    if text.isascii():
+        return len(text)
+    # Imported lazily, because it is slow to import, and most output is ASCII.
+    import wcwidth
+
+    return wcwidth.width(text)
 
 
 def cut(text: str, width: int) -> str:
     """Return a line cut to at most `width` cells, with an ellipsis if something is missing."""
     if cells(text) <= width:
         return text
-    kept, left = [], width - 1
-    for character in text:
-        left -= _cells_of(character)
-        if left < 0:
-            break
-        kept.append(character)
-    return "".join(kept) + CUT if width > 0 else ""
+    import wcwidth
+
+    return wcwidth.clip(text, 0, width - 1, fillchar="") + CUT if width > 0 else ""
 
 
 def left(text: str, width: int) -> str:
@@ -44,11 +39,3 @@ def right(text: str, width: int) -> str:
     """Return a line cut or filled to `width` cells, right-aligned."""
     text = cut(text, width)
     return " " * (width - cells(text)) + text
-
-
-def _cells_of(character: str) -> int:
-    if character == _EMOJI_SELECTOR:
-        return 1
-    if unicodedata.category(character) in _ZERO_WIDTH_CATEGORIES:
-        return 0
-    return 2 if unicodedata.east_asian_width(character) in "WF" else 1
