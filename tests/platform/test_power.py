@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
-from capsa.platform.machine.power import parse_pmset, stay_awake, system_sensors
-
-BATTERY = b" -InternalBattery-0 (id=4653155)\t12%; discharging; 0:40 remaining present: true\n"
+from capsa.platform.machine.power import MacOrWindowsSensors, stay_awake, system_sensors
 
 
 def test_the_sensors_answer():
@@ -24,13 +24,15 @@ def test_requests_to_stay_awake_overlap_and_hide_no_error():
 
 
 @pytest.mark.parametrize(
-    ("output", "percent"),
+    ("answer", "percent"),
     [
-        (b"Now drawing from 'Battery Power'\n" + BATTERY, 12),
-        (b"Now drawing from 'AC Power'\n" + BATTERY, None),
-        (b"Now drawing from 'AC Power'\n", None),
-        (b"", None),
+        (SimpleNamespace(percent=12, power_plugged=False), 12),
+        (SimpleNamespace(percent=12, power_plugged=True), None),
+        (SimpleNamespace(percent=255, power_plugged=False), None),
+        (None, None),
+        (RuntimeError("The system does not answer."), None),
     ],
 )
-def test_a_mac_has_a_level_only_on_battery(output, percent):
-    assert parse_pmset(output) == percent
+def test_macos_and_windows_have_a_level_only_on_battery(monkeypatch, answer, percent):
+    monkeypatch.setattr("psutil.sensors_battery", mock.Mock(side_effect=[answer]))
+    assert asyncio.run(MacOrWindowsSensors().battery_percent()) == percent

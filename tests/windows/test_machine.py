@@ -1,4 +1,4 @@
-"""Battery, connection and drives on Windows. The fakes write the structures that Microsoft documents."""
+"""Connection, power requests and drives on Windows. The fakes write the structures that Microsoft documents."""
 
 from __future__ import annotations
 
@@ -18,20 +18,12 @@ from capsa.api.home.target_places import SystemPlaces
 from capsa.core.control.targets import TargetAddress
 from capsa.errors import UsageError
 from capsa.platform.machine.drives import is_drive_missing
+from capsa.platform.machine.power import system_sensors
 from capsa.platform.windows.machine import drives, power
 
 
 def writing(data, result):
     return lambda buffer: (ctypes.memmove(buffer, data, len(data)), result)[1]
-
-
-@pytest.mark.parametrize(
-    ("status", "percent"),
-    [((0, 2, 12), 12), ((1, 8, 12), None), ((255, 2, 12), None), ((0, 128, 0), None), ((0, 1, 255), None)],
-)
-def test_the_level_counts_only_on_battery(monkeypatch, status, percent):
-    monkeypatch.setattr(power, "_GetSystemPowerStatus", writing(bytes(status), 1))
-    assert asyncio.run(power.WindowsSensors().battery_percent()) == percent
 
 
 @pytest.mark.parametrize(
@@ -41,7 +33,7 @@ def test_a_connection_with_a_limit_or_a_price_is_metered(monkeypatch, cost, is_r
     monkeypatch.setattr(
         power, "_GetNetworkConnectivityHint", writing(struct.pack("ii3B", 3, cost, 0, 0, is_roaming), 0)
     )
-    assert asyncio.run(power.WindowsSensors().is_metered()) is is_metered
+    assert asyncio.run(system_sensors().is_metered()) is is_metered
 
 
 def test_a_power_request_lasts_as_long_as_its_context(monkeypatch):

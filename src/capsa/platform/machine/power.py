@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -44,10 +43,8 @@ class Sensors(Protocol):
 
 def system_sensors() -> Sensors:
     """Return this operating system's reader of the battery level, and of whether the connection is metered."""
-    if sys.platform == "win32":
-        return windows.WindowsSensors()
-    elif sys.platform == "darwin":
-        return MacSensors()
+    if sys.platform == "win32" or sys.platform == "darwin":
+        return MacOrWindowsSensors()
     else:
         sysfs, bus = os.environ.get("SYSFS_PATH"), os.environ.get("DBUS_SYSTEM_BUS_ADDRESS")
         return LinuxSensors(Path(sysfs or "/sys"), bus or _SYSTEM_BUS)
@@ -99,20 +96,25 @@ class LinuxSensors:
         return (await _output_of(command, self._answer_seconds)).strip() in _METERED
 
 
-class MacSensors:
-    """Reads the battery level with `pmset`. No command of macOS says whether a connection is metered."""
+class MacOrWindowsSensors:
+    """Reads the battery level with psutil. Only Windows says whether a connection is metered."""
 
     async def battery_percent(self) -> float | None:
-        return parse_pmset(await _output_of(("/usr/bin/pmset", "-g", "batt"), _ANSWER_SECONDS))
+        import psutil
+
+        # psutil raises `RuntimeError` if macOS does not answer. `TimeoutError` is an `OSError`.
+        with suppress(OSError, RuntimeError):
+            battery = await asyncio.wait_for(asyncio.to_thread(psutil.sensors_battery), _ANSWER_SECONDS)
+            # Windows reports an unknown level as 255.
+            if battery is not None and not battery.power_plugged and battery.percent <= 100:
+                return float(battery.percent)
+        return None
 
     async def is_metered(self) -> bool:
-        return False
-
-
-def parse_pmset(output: bytes) -> float | None:
-    """Parse the battery percentage from the output of macOS's `pmset -g batt`; None unless running on battery."""
-    found = re.search(rb"'Battery Power'.*?InternalBattery.*?(\d+)%", output, re.DOTALL)
-    return int(found[1]) if found else None
+        if sys.platform == "win32":
+            return await windows.is_metered()
+        else:
+            return False
 
 
 async def _output_of(command: Sequence[str], seconds: float) -> bytes:

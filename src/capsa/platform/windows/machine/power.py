@@ -1,4 +1,4 @@
-"""The battery, the cost of the connection, and power requests on Windows."""
+"""The cost of the connection, and power requests on Windows."""
 
 from __future__ import annotations
 
@@ -17,9 +17,6 @@ from typing import Final
 from capsa.platform.windows.bindings import INVALID_HANDLE_VALUE, check, close_handle, declare, kernel32
 
 _ANSWER_SECONDS: Final = 3.0
-_AC_OFFLINE: Final = 0
-_NO_BATTERY: Final = 0x80
-"""The battery flag for a computer without a battery. It is also set if the battery's status is unknown."""
 _METERED_COSTS: Final = (2, 3)  # NetworkConnectivityCostHintFixed and NetworkConnectivityCostHintVariable
 _SIMPLE_STRING: Final = 1
 _SYSTEM_REQUIRED, _EXECUTION_REQUIRED = 1, 3
@@ -35,7 +32,6 @@ class _ReasonContext(ctypes.Structure):
 
 
 _iphlpapi: Final = ctypes.WinDLL("iphlpapi")
-_GetSystemPowerStatus = declare(kernel32, "GetSystemPowerStatus", wintypes.BOOL, wintypes.LPVOID)
 _PowerCreateRequest = declare(kernel32, "PowerCreateRequest", wintypes.HANDLE, ctypes.POINTER(_ReasonContext))
 _PowerSetRequest = declare(kernel32, "PowerSetRequest", wintypes.BOOL, wintypes.HANDLE, ctypes.c_int)
 _PowerClearRequest = declare(kernel32, "PowerClearRequest", wintypes.BOOL, wintypes.HANDLE, ctypes.c_int)
@@ -45,24 +41,15 @@ with suppress(AttributeError):
     _GetNetworkConnectivityHint = declare(_iphlpapi, "GetNetworkConnectivityHint", wintypes.DWORD, wintypes.LPVOID)
 
 
-class WindowsSensors:
-    """Reports the battery level, and whether the connection is metered, through the Windows API."""
-
-    async def battery_percent(self) -> float | None:
-        status = ctypes.create_string_buffer(12)  # SYSTEM_POWER_STATUS
-        if not _GetSystemPowerStatus(status):
-            return None
-        line, flags, percent = status.raw[:3]
-        return percent if line == _AC_OFFLINE and not flags & _NO_BATTERY and percent <= 100 else None
-
-    async def is_metered(self) -> bool:
-        hint = ctypes.create_string_buffer(12)  # NL_NETWORK_CONNECTIVITY_HINT
-        with suppress(TimeoutError):  # The call may wait for a system service.
-            if ask := _GetNetworkConnectivityHint:
-                failure = await asyncio.wait_for(asyncio.to_thread(ask, hint), _ANSWER_SECONDS)
-                _level, cost, _near_limit, is_over_limit, is_roaming = struct.unpack_from("ii???", hint)
-                return not failure and (cost in _METERED_COSTS or is_over_limit or is_roaming)
-        return False
+async def is_metered() -> bool:
+    """Whether the connection is known to be metered."""
+    hint = ctypes.create_string_buffer(12)  # NL_NETWORK_CONNECTIVITY_HINT
+    with suppress(TimeoutError):  # The call may wait for a system service.
+        if ask := _GetNetworkConnectivityHint:
+            failure = await asyncio.wait_for(asyncio.to_thread(ask, hint), _ANSWER_SECONDS)
+            _level, cost, _near_limit, is_over_limit, is_roaming = struct.unpack_from("ii???", hint)
+            return not failure and (cost in _METERED_COSTS or is_over_limit or is_roaming)
+    return False
 
 
 @contextmanager
