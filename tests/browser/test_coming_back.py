@@ -199,7 +199,7 @@ def test_codes_of_all_sizes_are_read(page: Page) -> None:
         code = segno.make_qr(text, error="l", version=version, mask=version % 8, boost_error=False)
         grid = [[dot > 0 for dot in row] for row in code.matrix]
         grid[20][20] = not grid[20][20]
-        assert page.evaluate("async (grid) => (await import('/qrtext.js')).readGrid(grid)", grid) == text
+        assert page.evaluate("async (grid) => (await import('/qr_decoding.js')).readGrid(grid)", grid) == text
 
 
 def test_the_camera_reads_the_code_and_is_switched_off(page: Page, browser: Browser) -> None:

@@ -12,7 +12,7 @@ from tests.browser.partners import partner, site
 __all__ = ["partner", "site"]
 pytestmark = pytest.mark.big
 _DROP = """async () => {
-  const { queue } = await import("/uploads.js");
+  const { queue } = await import("/upload_queue.js");
   queue.add([{ key: "new.txt", file: new File(["new"], "new.txt") }]);
   return document.querySelector(".health").dataset.safety;
 }"""

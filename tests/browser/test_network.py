@@ -20,7 +20,7 @@ pytestmark = pytest.mark.big
 
 _OTHERS: Final = {"Ben": "Lake house", "Cleo": "Lake house", "Dora": ""}
 _PLAN: Final = """async () => {
-  const { housesOf, layOut } = await import("/houses.js");
+  const { housesOf, layOut } = await import("/network_layout.js");
   const nodeOf = (_, i) => ({ node: `${i}`, owner: `${i}`, name: `N${i}`, zone: i % 3 ? "" : `z${i % 7}` });
   const before = (one, other) => one.x + one.width <= other.x || one.y + one.height <= other.y;
   const apart = (one, other) => before(one, other) || before(other, one);

@@ -276,4 +276,4 @@ def _make_app(steps: FirstSteps, root: Path, code: str) -> Access:
     routes.add("POST", "/api/v1/first-steps/recovery")(steps.recover)
     routes.add("GET", "/api/v1/local/folders", local=True)(get_local_folder)
     routes.add("GET", "/api/v1/local/disks", local=True)(get_disks)
-    return make_site(routes, AsyncClient(root), logins, _COOKIE, "first.html")
+    return make_site(routes, AsyncClient(root), logins, _COOKIE, "setup.html")

@@ -3,7 +3,7 @@
 
 import { notify } from "./dom.js";
 import { apiUrl, rememberSession } from "./session.js";
-import { unlock } from "./unlocking.js";
+import { unlock } from "./unlock_dialog.js";
 
 const STATUS_MS = 14000;
 const INCOMPLETE_SECONDS = 60;

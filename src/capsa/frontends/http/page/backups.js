@@ -1,18 +1,18 @@
 // The folders of this computer that the node backs up by itself, and those of the owner's other computers.
 
+import { followRemedy } from "./advice_buttons.js";
 import { call } from "./api.js";
-import { chooseLocal, localName } from "./chooser.js";
+import { copiesCard, progressLines } from "./backup_progress.js";
+import { runsChart } from "./backup_runs_chart.js";
 import { ask, askForm, button, choice, doing, h, keepShowing, notify, sheet } from "./dom.js";
-import { hashOf, pastHash } from "./filerow.js";
+import { hashOf, pastHash } from "./file_row.js";
+import { chooseLocal, localName } from "./folder_dialog.js";
+import { ago, count, dayAndTime, size } from "./format.js";
 import { icon as draw } from "./icons.js";
-import { localCopyCard } from "./localcopy.js";
+import { localCopyCard } from "./local_copy.js";
 import { allowUnattended } from "./passphrase.js";
-import { copiesCard, progressLines } from "./progress.js";
-import { followRemedy } from "./remedies.js";
 import { jobLines, openRestore } from "./restore.js";
-import { runsChart } from "./runs.js";
 import { targetCards, targetJobs, withSpace } from "./targets.js";
-import { ago, count, dayAndTime, size } from "./words.js";
 
 export const title = "Backups";
 export const icon = "shield";

@@ -1,15 +1,15 @@
 // One's own files, and what can be done with them.
 
+import { publish } from "./albums.js";
 import { call } from "./api.js";
-import { backupAround } from "./backedup.js";
+import { backupAround } from "./backed_up_folders.js";
 import { h } from "./dom.js";
 import { download } from "./downloads.js";
-import { hashOf } from "./filerow.js";
-import { viewOf } from "./folder.js";
+import { hashOf } from "./file_row.js";
+import { viewOf } from "./folder_view.js";
 import { icon as draw } from "./icons.js";
-import { move as moveEntries, rename } from "./moves.js";
-import { publish } from "./shared.js";
-import { openShare } from "./sharing.js";
+import { move as moveEntries, rename } from "./move_files.js";
+import { openShare } from "./share_dialog.js";
 
 export const title = "Files";
 export const icon = "files";

@@ -1,23 +1,23 @@
 // Show the view that the address names: `#/files/photos%2F` is `files` with `photos/`.
 
+import * as shared from "./albums.js";
 import * as backups from "./backups.js";
-import { takeDrops } from "./choosing.js";
+import * as removed from "./bin_view.js";
+import * as space from "./disk_space.js";
 import { button, h, openDialog } from "./dom.js";
+import { takeDrops } from "./dropped_files.js";
+import { showProblem } from "./error_view.js";
 import * as files from "./files.js";
-import { showHealth } from "./health.js";
-import * as homecoming from "./homecoming.js";
+import { showHealth } from "./health_banner.js";
 import { icon } from "./icons.js";
 import * as network from "./network.js";
 import { resetPassphrase } from "./passphrase.js";
-import * as past from "./past.js";
-import { showProblem } from "./problems.js";
-import * as removed from "./removed.js";
+import * as homecoming from "./replace_computer.js";
 import * as settings from "./settings.js";
-import * as shared from "./shared.js";
-import * as space from "./space.js";
-import { onForgottenPassphrase } from "./unlocking.js";
-import { showUploads } from "./uploadpanel.js";
-import * as welcome from "./welcome.js";
+import * as welcome from "./setup_checklist.js";
+import * as past from "./snapshot_view.js";
+import { onForgottenPassphrase } from "./unlock_dialog.js";
+import { showUploads } from "./upload_panel.js";
 
 onForgottenPassphrase(resetPassphrase);
 

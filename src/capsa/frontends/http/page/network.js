@@ -1,18 +1,18 @@
 // The network: who takes part, where, how full their computers are, and what would be lost without them.
 
 import { call } from "./api.js";
-import { openCard } from "./card.js";
+import { openCard } from "./contact_card.js";
 import { button, h } from "./dom.js";
 import { follow } from "./events.js";
-import { housesOf } from "./houses.js";
-import { openInvite } from "./invite.js";
-import { joinFriend, resumeJoining } from "./joining.js";
-import { showKeeping } from "./keeping.js";
-import { tellLoss } from "./loss.js";
-import { People } from "./people.js";
-import { aloneOf, Picture } from "./picture.js";
-import { otherWays, pasteCard } from "./router.js";
-import { since, size, until } from "./words.js";
+import { since, size, until } from "./format.js";
+import { openInvite } from "./invite_dialog.js";
+import { joinFriend, resumeJoining } from "./join_network.js";
+import { tellLoss } from "./loss_estimate.js";
+import { People } from "./member_list.js";
+import { housesOf } from "./network_layout.js";
+import { aloneOf, Picture } from "./network_map.js";
+import { otherWays, pasteCard } from "./port_forwarding.js";
+import { showKeeping } from "./storage_balance.js";
 
 export const title = "Network";
 export const icon = "network";

@@ -3,10 +3,10 @@
 
 import { request } from "./api.js";
 import { h } from "./dom.js";
+import { count, size } from "./format.js";
 import { icon } from "./icons.js";
 import { apiPath } from "./session.js";
-import { thumbUrl } from "./thumbs.js";
-import { count, size } from "./words.js";
+import { thumbUrl } from "./thumbnails.js";
 
 const TEXT_MAX = 512 * 1024;
 const CONVERTED = /^image\/(hei[cf]|tiff)/; // few browsers decode these, so the node converts the owner's own

@@ -1,11 +1,11 @@
 // Restore a file or a folder to this computer's disk. The node does the work, and Backups shows how far it is.
 
 import { call } from "./api.js";
-import { chooseLocal } from "./chooser.js";
 import { askForm, button, choice, h, notifyProblem, openDialog } from "./dom.js";
 import { download } from "./downloads.js";
-import { bare, nameOf } from "./entries.js";
-import { count, dayAndTime, size } from "./words.js";
+import { chooseLocal } from "./folder_dialog.js";
+import { bare, nameOf } from "./folder_entries.js";
+import { count, dayAndTime, size } from "./format.js";
 
 // Restore what a `snapshot` shows, by default the newest. It can go `home` if it is backed up from this computer.
 export async function openRestore(key, { home, snapshot }) {

@@ -1,14 +1,14 @@
 // The settings of this computer, and the number of the owner's copies. Each holds at once.
 
+import { describeKey, makeKey, removeKey } from "./access_keys.js";
 import { call } from "./api.js";
 import { askForm, button, empty, field, h, keepShowing, notify, notifyProblem } from "./dom.js";
 import { follow } from "./events.js";
-import { isRecovering } from "./homecoming.js";
+import { count, dayAndTime, size } from "./format.js";
 import { allowUnattended, changePassphrase, removePassphrase } from "./passphrase.js";
-import { letPhoneIn } from "./phones.js";
-import { describeKey, makeKey, removeKey } from "./programs.js";
-import { askHost, routerButtons, routerLines } from "./router.js";
-import { count, dayAndTime, size } from "./words.js";
+import { letPhoneIn } from "./phone_login.js";
+import { askHost, routerButtons, routerLines } from "./port_forwarding.js";
+import { isRecovering } from "./replace_computer.js";
 
 export const title = "Settings";
 export const icon = "sliders";

@@ -2,8 +2,8 @@
 
 import { call } from "./api.js";
 import { askForm, button, choice, doing, field, h, notify, sheet } from "./dom.js";
-import { placeFields } from "./places.js";
-import { count, size } from "./words.js";
+import { count, size } from "./format.js";
+import { placeFields } from "./target_location.js";
 
 const TARGETS = "/local/targets";
 const RUNNING = { sync: "Updating", check: "Checking", remove: "Removing", import: "Importing", empty: "Emptying its bin and updating" };

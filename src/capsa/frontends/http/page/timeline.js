@@ -1,8 +1,8 @@
 // A line of days to move along: by a slider, by steps, or by choosing a day.
 
 import { h, iconButton } from "./dom.js";
+import { day, dayInFull, timeOf } from "./format.js";
 import { icon } from "./icons.js";
-import { day, dayInFull, timeOf } from "./words.js";
 
 const SLIDING_MS = 150;
 const pad = (number) => String(number).padStart(2, "0");
