@@ -1,4 +1,4 @@
-// Keys with which other programs reach some of the files.
+// Access keys, with which other programs reach some of the files.
 
 import { call } from "./api.js";
 import { ask, askForm, button, choice, field, h, openDialog } from "./dom.js";

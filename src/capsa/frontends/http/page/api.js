@@ -1,5 +1,5 @@
-// Ask the node. What it refuses is thrown as a `Problem`, with the sentences that it gave.
-// Where the keys are locked, the person is asked for the passphrase, and the question is put again.
+// Send requests to the node. A refusal is thrown as a `Problem`, with the node's message and hint. If the keys are
+// locked, the user is asked for the passphrase, and the request is repeated.
 
 import { notify } from "./dom.js";
 import { apiUrl, rememberSession } from "./session.js";

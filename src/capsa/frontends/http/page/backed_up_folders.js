@@ -1,4 +1,4 @@
-// Stored folders that are backups: they follow a folder on a disk, whatever is done to them on the page.
+// Find the stored folders that are backups. They follow a folder on a disk, whatever is done to them in the web UI.
 
 import { call, recentStatus } from "./api.js";
 import { ask } from "./dom.js";

@@ -1,4 +1,4 @@
-// What was removed and can still be restored. A folder is one row, which opens.
+// The bin: removed files that can still be restored. A folder is one row, which can be opened.
 
 import { call } from "./api.js";
 import { backupAround, notOnDisk } from "./backed_up_folders.js";

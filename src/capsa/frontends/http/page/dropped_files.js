@@ -1,4 +1,4 @@
-// Files and folders that a person drops or chooses, empty ones too, and the keys that they get.
+// Collect the files and folders that the user drops or chooses, including empty ones, and give them their stored paths.
 
 import { backupAround } from "./backed_up_folders.js";
 import { h, notify, notifyProblem } from "./dom.js";

@@ -1,4 +1,4 @@
-// What a view shows instead of itself: the way in for a browser that is not let in, a node that is away, an error.
+// What is shown instead of a view: how to sign in, that the node does not answer, or an error.
 
 import { remedyButton } from "./advice_buttons.js";
 import { logIn } from "./api.js";

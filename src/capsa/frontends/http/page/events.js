@@ -1,5 +1,5 @@
-// Follow what the node tells as it happens. There is one stream for each path, however many follow it, since browsers
-// open few connections. It is open while the tab can be seen; one that broke is opened again by itself.
+// Follow the node's event streams. There is one stream for each path, however many views follow it, since browsers open
+// few connections. A stream is open while the tab is visible, and is opened again if it breaks.
 
 import { apiUrl } from "./session.js";
 

@@ -1,4 +1,4 @@
-// Ways for an invite or a card to come in other than by typing: a file, a photo, or the camera.
+// Read an invite or a card from a file, a photo or the camera.
 
 import { Problem } from "./api.js";
 import { button, h, notifyProblem } from "./dom.js";

@@ -1,4 +1,4 @@
-// What a file is, and how safe, in words and icons.
+// Describe a file's type and its copies, in words and icons.
 
 import { count } from "./format.js";
 

@@ -1,4 +1,4 @@
-// A file as large as the window, with the next and the one before at hand.
+// Show a file in the whole window, with buttons for the next and the previous file.
 
 import { fileUrl, request } from "./api.js";
 import { button, h, iconButton, notifyProblem } from "./dom.js";

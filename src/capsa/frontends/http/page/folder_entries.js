@@ -1,5 +1,5 @@
-// What a folder holds, in the order that was asked for. A hundred thousand entries are added and sorted a batch at a
-// time, so that the page stays at hand meanwhile.
+// The entries of a folder, in the requested order. A hundred thousand entries are added and sorted in batches, so that
+// the web UI stays responsive.
 
 import { count } from "./format.js";
 

@@ -1,4 +1,4 @@
-// Numbers and times as people say them.
+// Format sizes, counts, lists and times for display.
 
 const UNITS = ["B", "kB", "MB", "GB", "TB", "PB"];
 

@@ -1,4 +1,4 @@
-// Where things stand in the picture of the network: pure, so that 1 and 100 computers both find their place.
+// Compute the positions in the network map, for one computer or a hundred. These functions are pure.
 
 const SIZES = [ // up to so many computers: the width and height of one, the radius of its circle, letters in a name
   { most: 30, cell: 112, row: 98, radius: 23, letters: 15, pad: 12, gap: 26 },

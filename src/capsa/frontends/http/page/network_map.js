@@ -1,4 +1,4 @@
-// Draw the network: zones as houses, with the computers in them, how full these are, and what flows just now.
+// Draw the network map: zones as houses, the computers in them with their disk usage, and the current transfers.
 
 import { size as showSize } from "./format.js";
 import { layOut } from "./network_layout.js";

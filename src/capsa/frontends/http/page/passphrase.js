@@ -1,4 +1,4 @@
-// Set, change and remove the passphrase, and let the node open the keys without asking for it.
+// Set, change and remove the passphrase, and let the node unlock the keys without asking for it.
 
 import { call, Problem } from "./api.js";
 import { askForm, button, field, h, notify } from "./dom.js";

@@ -1,4 +1,4 @@
-// Connect a phone the same network use this page.
+// Let a phone in the same network sign in to the web UI.
 
 import { call } from "./api.js";
 import { button, h, notify, notifyProblem, openDialog } from "./dom.js";

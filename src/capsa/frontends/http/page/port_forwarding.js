@@ -1,4 +1,4 @@
-// Whether other houses reach this computer through its router, and the ways to find each other again.
+// Whether other households can reach this computer through its router, and how members can reconnect.
 
 import { call } from "./api.js";
 import { askForm, button, field, h, notify, notifyProblem } from "./dom.js";

@@ -1,4 +1,4 @@
-// Codes for the cameras of phones.
+// Draw QR codes for a phone's camera.
 
 import { call } from "./api.js";
 

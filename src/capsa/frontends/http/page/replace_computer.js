@@ -1,5 +1,5 @@
-// After the loss of a computer: say which one this replaces, and bring its folders back. The node does the work and
-// knows how far it is, so a reload loses nothing.
+// Replace a lost computer: choose which computer this one replaces, and restore its folders. The node does the work and
+// tracks the progress, so a reload loses nothing.
 
 import { call, recentStatus } from "./api.js";
 import { ask, button, h, notify, notifyProblem } from "./dom.js";

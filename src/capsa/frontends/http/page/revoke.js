@@ -1,4 +1,4 @@
-// Remove a person from the network, or shut out a computer that was lost: first what that does, then the question.
+// Remove a member from the network, or revoke a lost computer. The dialogs show the consequences before they ask.
 
 import { call } from "./api.js";
 import { button, h, notify, notifyProblem, openDialog } from "./dom.js";

@@ -1,4 +1,4 @@
-// The settings of this computer, and the number of the owner's copies. Each holds at once.
+// The settings of this computer, and the number of the owner's copies. Each change takes effect at once.
 
 import { describeKey, makeKey, removeKey } from "./access_keys.js";
 import { call } from "./api.js";

@@ -1,4 +1,4 @@
-// The first steps, where this computer has no home yet: begin with a disk or a network, join one, or come back.
+// The setup of a computer that has no data directory yet: start with a disk or a network, join a network, or recover.
 
 import { call } from "./api.js";
 import { button, h, sentences } from "./dom.js";

@@ -1,4 +1,5 @@
-// What is left to do in a new home. Each part looks for itself whether it is done, so that a reload goes on from there.
+// The steps that are left to do with a new data directory. Each step checks whether it is done, so that a reload
+// continues from there.
 
 import { call, fileUrl } from "./api.js";
 import { chooseBackup } from "./backups.js";

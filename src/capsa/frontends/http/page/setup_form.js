@@ -1,5 +1,5 @@
-// What all first steps share: the form that makes the home, and what was typed. Only what is no secret of the owner
-// outlasts the page.
+// What all setup steps share: the form that creates the data directory, and the typed values. The browser remembers
+// only values that are not secrets of the owner.
 
 import { button, choice, h, sentences } from "./dom.js";
 import { size } from "./format.js";

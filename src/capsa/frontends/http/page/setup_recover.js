@@ -1,4 +1,5 @@
-// The first steps of an owner who has had a computer before: the 24 words, and a card or a disk. Neither is kept in the browser.
+// The setup for an owner who has had a computer before: the 24 recovery words, and a card or a disk. Neither is kept in
+// the browser.
 
 import { call, Problem } from "./api.js";
 import { button, choice, h } from "./dom.js";

@@ -1,4 +1,4 @@
-// What this computer keeps for others, and they for its owner.
+// How much this computer stores for other members, and how much they store for its owner.
 
 import { call } from "./api.js";
 import { h } from "./dom.js";

@@ -1,5 +1,5 @@
-// Small pictures of stored photos, which the node makes. A few are loaded at a time: a browser opens only six
-// connections, and the page needs some for its questions.
+// Thumbnails of stored photos, which the node makes. Only a few are loaded at a time, because a browser opens only six
+// connections, and the web UI needs some for its other requests.
 
 import { fileUrl, keyPath } from "./api.js";
 import { apiUrl } from "./session.js";

@@ -1,4 +1,4 @@
-// What the browser remembers of uploads, so that they can go on after the page was closed or reloaded.
+// What the browser remembers of uploads, so that they can continue after the tab was closed or reloaded.
 
 const LOCK = "capsa uploads";
 

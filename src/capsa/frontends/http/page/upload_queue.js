@@ -1,4 +1,5 @@
-// The queue of files on their way to the node. It survives what the page shows, a pause, and a node that is away.
+// The queue of files that are being uploaded to the node. It survives a change of view, a pause, and an outage of the
+// node.
 
 import { Problem, call, fileUrl, problemOf } from "./api.js";
 import { apiUrl } from "./session.js";
