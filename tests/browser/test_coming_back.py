@@ -117,6 +117,12 @@ def test_another_person_of_the_same_name_joins(ann: Site, page: Page) -> None:
     expect(page.get_by_role("heading", name="Welcome, Ann")).to_be_visible(timeout=START_MS)
 
 
+def test_a_file_in_another_encoding_is_refused_by_name(page: Page) -> None:
+    page.get_by_role("button", name="I was invited").click()
+    choose(page, "invite.txt", "text/plain", "an invite".encode("utf-16-le"))
+    expect(page.get_by_text("invite.txt is not UTF-8 text.")).to_be_visible()
+
+
 def test_a_kit_that_is_given_as_an_invite_leads_back_and_is_not_kept(page: Page) -> None:
     kit = Kit(KIT.owner, "Ann", "Ann", KIT.made, KIT.words, card(0))
     page.get_by_role("button", name="I was invited").click()
@@ -193,7 +199,7 @@ def test_codes_of_all_sizes_are_read(page: Page) -> None:
         code = segno.make_qr(text, error="l", version=version, mask=version % 8, boost_error=False)
         grid = [[dot > 0 for dot in row] for row in code.matrix]
         grid[20][20] = not grid[20][20]
-        assert page.evaluate("async (grid) => (await import('/qrtext.js')).readGrid(grid)", grid) == text
+        assert page.evaluate("async (grid) => (await import('/qr_decoding.js')).readGrid(grid)", grid) == text
 
 
 def test_the_camera_reads_the_code_and_is_switched_off(page: Page, browser: Browser) -> None:

@@ -1,9 +1,9 @@
-// Ask the node. What it refuses is thrown as a `Problem`, with the sentences that it gave.
-// Where the keys are locked, the person is asked for the passphrase, and the question is put again.
+// Send requests to the node. A refusal is thrown as a `Problem`, with the node's message and hint. If the keys are
+// locked, the user is asked for the passphrase, and the request is repeated.
 
 import { notify } from "./dom.js";
 import { apiUrl, rememberSession } from "./session.js";
-import { unlock } from "./unlocking.js";
+import { unlock } from "./unlock_dialog.js";
 
 const STATUS_MS = 14000;
 const INCOMPLETE_SECONDS = 60;
