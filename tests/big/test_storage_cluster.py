@@ -13,7 +13,7 @@ import pytest
 from tests.big.histories import Kind, Outcome, Read, Write, find_violations
 from tests.big.s3_clients import BUCKET, Workload, working
 from tests.big.storage_cluster import BALANCER, storage_cluster
-from tests.releases.capsas import released, until
+from tests.releases.capsas import PREVIOUS, released, until
 from tests.walks.pages import example
 
 pytestmark = pytest.mark.big
@@ -94,31 +94,14 @@ def test_a_rolling_restart_fails_no_operation(cluster, settings):
 
 
 def test_a_rolling_upgrade_loses_nothing(cluster, settings):
-    cluster.found("", release=released("0.5.0").environment)
-    # Release 0.5.0 has neither shared keys nor quorum, so each host has its own clients, with their own folder.
-    keys = {name: cluster.add_key(name) for name in cluster.hosts}
-    workloads = {name: Workload(f"{name}/") for name in cluster.hosts}
-    auditors = [cluster.client(name, key) for name, key in keys.items()]
-    auditors[0].s3.create_bucket(Bucket=BUCKET)
-
-    def advance():
-        for workload in workloads.values():
-            workload.advance(20)
-
-    with working([(cluster.client(name, keys[name]), workloads[name].write_or_read) for name in 2 * [*keys]]):
-        advance()
+    cluster.found(settings, release=released(PREVIOUS).environment)
+    key = serve(cluster)
+    with busy_clients(cluster, key) as workload:
         for name in cluster.hosts:
             cluster.upgrade(name)
-            advance()
-    until(lambda: len({frozenset(auditor.contents().items()) for auditor in auditors}) == 1, "equal listings")
-    for auditor in auditors:
-        auditor.audit()
-    check(cluster.record.history)
-
-    for name in cluster.hosts:
-        cluster.configure(name, settings)
-        cluster.restart(name)
-    audit(cluster, cluster.add_key("store1", "--shared", name="shared"))
+            cluster.wait_until_ready(name)
+            workload.advance()
+    audit(cluster, key)
 
 
 def test_no_answer_is_wrong_through_a_kill_a_partition_and_a_replacement(cluster, settings):

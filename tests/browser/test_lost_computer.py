@@ -27,7 +27,7 @@ from tests.browser.recovery_form import CARD, WORDS, choose, photo_of
 from tests.frontends.http.conftest import Site
 from tests.frontends.http.websites import website
 from tests.node.network import noise
-from tests.releases.capsas import TODAY_IN_PROCESSES, released
+from tests.releases.capsas import PREVIOUS, TODAY_IN_PROCESSES, released
 
 pytestmark = pytest.mark.big
 PATIENCE_SECONDS: Final = 900
@@ -125,8 +125,8 @@ def begin(stack: ExitStack, old: Computer, files: int) -> list[NodeProcess]:
     TODAY_IN_PROCESSES.ask(old.home, "init", "--name", "Ann", "--copies", str(COPIES), "--no-passphrase")
     holders = []
     with old.night() as (_, site):
-        for name, version in (("Ben", "0.2.0"), ("Cleo", "0.1.0")):
-            capsa, home = released(version), old.folder.with_name(name)
+        for name in ("Ben", "Cleo"):
+            capsa, home = released(PREVIOUS), old.folder.with_name(name)
             capsa.ask(home, "join", "--name", name, stdin=TODAY_IN_PROCESSES.ask(old.home, "invite")["invite"])
             holders.append(stack.enter_context(capsa.up(home)))
         until(lambda: [node["state"] for node in site.call("GET", "/peers").json["nodes"]] == ["alive"] * 3)

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.capsas import TODAY, Capsa, released
+from tests.releases.capsas import PREVIOUS, TODAY, Capsa, released
 from tests.walks.pages import ROOT, example
 
 CHAT, TRANSPORT = ROOT / "examples" / "chat.py", ROOT / "examples" / "unix_transport"
@@ -64,7 +64,7 @@ def with_plugin(tmp_path_factory):
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("bens", ["with the plug-in", "without it", "0.6.0", "0.5.0", "0.4.0", "0.1.0"])
+@pytest.mark.parametrize("bens", ["with the plug-in", "without it", PREVIOUS])
 def test_two_nodes_exchange_a_file(tmp_path, with_plugin, bens):
     """With the plug-in, the nodes have no other transport. Without it, Ben uses Ann's second address."""
     other = {"with the plug-in": with_plugin, "without it": TODAY}.get(bens) or released(bens)

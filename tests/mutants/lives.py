@@ -6,7 +6,7 @@ import sys
 
 import msgspec
 
-from capsa.testing.swarm.campaign import run_seed
+from capsa.testing.swarm.command import run_seed
 
 if __name__ == "__main__":
     for seed in map(int, sys.argv[2:]):

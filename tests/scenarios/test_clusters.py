@@ -23,7 +23,7 @@ from capsa.api.view.files import hide
 from capsa.api.view.guard import CatalogContext
 from capsa.client.scan.jobs import PutOptions
 from capsa.client.snapshots.rewind import ThinnedOutError
-from capsa.core.conflicts import conflicting_versions
+from capsa.core.catalog.conflicts import conflicting_versions
 from capsa.core.control.commands import EmptyBin
 from capsa.core.control.status import Status
 from capsa.core.health.files import Safety, Situation, judge_files

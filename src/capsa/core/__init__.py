@@ -1,7 +1,7 @@
 """capsa's formats and decisions, as pure functions. There is no I/O here, and time and randomness are arguments.
 
 - An owner's data: `files` turns bytes into blocks, `catalog` lists the files, and `claims` keep their blocks.
-  `snapshots`, `search`, `conflicts`, `publications`, `thumbnails`, `schedule`, `backup` and `drill` build on these.
+  `snapshots`, `search`, `publications`, `thumbnails`, `schedule`, `backup` and `drill` build on these.
 - The network: `members` decides who belongs, `gossip` spreads what the members sign, and `peers` detects which nodes
   are online. `mesh` is for the peer-to-peer library, whose networks have no members.
 - Storage: `copies` decides where blocks go and when they lack copies, and `store` what a node's disk keeps. `bucket` is

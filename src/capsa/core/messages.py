@@ -185,10 +185,7 @@ class Sync(Request["Sync"], frozen=True, array_like=True):
     shard: Annotated[int, Meta(ge=0, lt=65536)] = 0
     shards: Annotated[int, Meta(ge=1, le=65536)] = 1
     others: Blobs | None = None
-    """Gossiped values in newer formats, kept apart because capsa 0.1.0 would otherwise reject the whole message.
-
-    None is read like no values.
-    """
+    """Gossiped values in the formats that came after capsa 0.1.0. Nodes compare them apart from the other values."""
     sums: Annotated[bytes, Meta(max_length=4096)] = b""
     """A hash of each shard (subset) of the sender's gossiped values, to find where two nodes differ.
 

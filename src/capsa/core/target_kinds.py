@@ -91,7 +91,7 @@ KINDS: Final = (FOLDER_KIND, S3_KIND, SFTP_KIND, RCLONE_KIND)
 FORMS: Final = f"{', '.join(kind.form for kind in KINDS[:-1])} or {KINDS[-1].form}"
 """A phrase for help texts and errors that lists all ways to write a backup target's location."""
 ORIGINAL_KINDS: Final = (FOLDER_KIND, S3_KIND)
-"""The kinds that release 0.4.0 knows. It must never be given a location of any other kind."""
+"""The kinds that a stored record of targets has in its first list (`capsa.core.targets.record`)."""
 
 UNKNOWN_KIND: Final = TargetKind(name="unknown", uses_network=True, may_be_absent=True)
 """Stands for any kind that a later version has added. Such a target stays in all lists, but cannot be opened."""

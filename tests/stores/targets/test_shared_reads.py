@@ -8,7 +8,7 @@ import pytest
 
 from capsa.core.ids import BlockId
 from capsa.errors import DiskError
-from capsa.stores.targets.shared_reads import SharedReads
+from capsa.stores.targets.tier import SharedReads
 
 BLOCK = BlockId(bytes(32))
 

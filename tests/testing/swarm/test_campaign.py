@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.testing.swarm.campaign import run_seeds
+from capsa.testing.swarm.command import run_seeds
 from capsa.testing.swarm.plans import draw
 from capsa.testing.swarm.reports import format_result
 from capsa.testing.swarm.simulation import run_files

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.testing.swarm.campaign import run_seeds
+from capsa.testing.swarm.command import run_seeds
 from capsa.testing.swarm.members.plans import Action, ActionKind, MembersPlan, draw_members
 from capsa.testing.swarm.reports import format_result
 from capsa.testing.swarm.workloads import MEMBERS, WORKLOADS

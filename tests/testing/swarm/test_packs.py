@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.testing.swarm.campaign import run_seeds
+from capsa.testing.swarm.command import run_seeds
 from capsa.testing.swarm.packs.plans import FAULTS, PackActionKind, draw_packs
 from capsa.testing.swarm.reports import format_result
 from capsa.testing.swarm.workloads import PACKS

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.testing.swarm.campaign import run_seeds
+from capsa.testing.swarm.command import run_seeds
 from capsa.testing.swarm.reports import format_result
 from capsa.testing.swarm.snapshots.plans import ActionKind, draw_snapshots
 from capsa.testing.swarm.workloads import SNAPSHOTS, WORKLOADS

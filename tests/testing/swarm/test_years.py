@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from capsa.advice import advise
 from capsa.client.snapshots import renewal
-from capsa.testing.swarm.campaign import run_seeds
+from capsa.testing.swarm.command import run_seeds
 from capsa.testing.swarm.reports import format_result
 from capsa.testing.swarm.workloads import WORKLOADS, YEARS
 from capsa.testing.swarm.years.plans import (

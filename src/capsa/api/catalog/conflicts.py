@@ -10,8 +10,8 @@ from capsa.api.home.connection import CommandContext
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.replication import cached_summary
+from capsa.core.catalog.conflicts import conflicting_versions, vector_for_acknowledgement
 from capsa.core.catalog.view import PathView
-from capsa.core.conflicts import conflicting_versions, vector_for_acknowledgement
 from capsa.core.files.names import Spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import LIST_MAX

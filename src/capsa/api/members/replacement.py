@@ -1,24 +1,34 @@
-"""Make this computer the replacement for a lost computer (`capsa.core.members.replacements`)."""
+"""Make this computer the replacement for a lost computer (`find_successors` in `capsa.core.members.roster`)."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Container, Mapping
+from collections.abc import Callable, Container, Mapping
+from contextlib import suppress
 from datetime import datetime
 from typing import Final
+from urllib.parse import urlsplit
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import advise, at_terminal
+from capsa.api.home.addresses import check_alert_url, check_ntfy_url
 from capsa.api.home.connection import CommandContext
-from capsa.api.members.alert_urls import restore_alert_urls
-from capsa.api.members.inheritance import drop_large_local_copies
+from capsa.api.home.node_status import ask_unfinished, status_polls
+from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.api.members.loss import try_predict_loss
 from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.members.revoke import Revocation, revoke
 from capsa.api.members.roster import MemberDevice, ask_members
+from capsa.client.batches import abatched
+from capsa.client.copies.counts import BATCH_MAX
+from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.members import publish
+from capsa.client.needs.offload import ask_room
+from capsa.client.snapshots.series import newest_first
+from capsa.client.snapshots.settings import read_settings_records
+from capsa.core.backup.records import AlertUrls
 from capsa.core.control.catalog import SyncWithMembers
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import NodeId, format_id, parse_id
@@ -27,13 +37,16 @@ from capsa.core.members.names import ID_SHOWN, Named, ambiguous_name, find_named
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import replace_device
 from capsa.core.text.times import moment, show_day
-from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.runtime import Lane
 from capsa.suppression import suppress_and_log
 
 NO_MEMBER_KNOWN: Final = advise(
     "No other member is known. If a friend has joined, they may hold later backups: send them a new invite. "
     "They give it to `capsa join --again`."
 ).text
+_WHERE: Final = "in capsa.toml or in the web UI's settings"
+_SEARCH_SECONDS: Final = 600.0
 
 
 class Computer(Struct, frozen=True):
@@ -228,3 +241,61 @@ def _label(node: NodeId, roster: Roster) -> str:
 
 def _short(node: NodeId) -> str:
     return format_id(node)[:ID_SHOWN]
+
+
+async def restore_alert_urls(connection: CommandContext, lost: NodeId) -> tuple[str, ...]:
+    """Set the alert URLs of a lost computer that are not set here; return sentences that tell the owner the outcome."""
+    root = connection.home.root
+    with suppress_and_log(CapsaError, reason="The owner is told to set the alert URLs again."):
+        records = await read_settings_records(connection.link, await connection.contents(), frozenset({lost}))
+        if lost in records:
+            here = await connection.workers.run(Lane.DISK, read_settings, root)
+            stored = records[lost].alerts or AlertUrls()
+            ntfy, of_ntfy = _choose("ntfy_url", here.ntfy_url, stored.ntfy, check_ntfy_url)
+            ping, of_ping = _choose("healthcheck_url", here.healthcheck_url, stored.healthcheck, check_alert_url)
+            if ntfy or ping:
+                restored = HomeSettings(ntfy_url=ntfy, healthcheck_url=ping)
+                await connection.workers.run(Lane.DISK, write_settings, root, restored)
+            return tuple(filter(None, (of_ntfy, of_ping)))
+    return (f"If the lost computer had alert URLs, set them again {_WHERE}.",)
+
+
+def _choose(name: str, own: str | None, stored: str, check: Callable[[str], str]) -> tuple[str | None, str]:
+    """Return the URL to set, if any, and a sentence for the owner that shows only the URL's host.
+
+    A thief of the keys may have written the record. Without a trusted certificate, its URL could direct this node's
+    requests at any service in the local network, so only HTTPS is accepted.
+    """
+    if own or not stored:
+        return None, ""
+    with suppress(UsageError):
+        if (parts := urlsplit(url := check(stored))).scheme == "https":
+            advice = "If the lost computer was stolen, replace it with a new URL."
+            return url, f"The setting {name} is restored, with a URL at {parts.hostname}. {advice}"
+    return None, f"The setting {name} is not restored, because it is not an https:// URL. Set it again {_WHERE}."
+
+
+async def drop_large_local_copies(connection: CommandContext, predecessors: Container[NodeId]) -> None:
+    """Drop the local copies of replaced computers' largest backups, until the rest fits in half the free space.
+
+    A file is left unchanged if a further member is available to store a copy in place of this computer.
+
+    This mirrors `--local-copy auto`. Claims do not record that the lost computer kept no local copy, so the new node
+    would fetch these files, and leave no space to restore them.
+    """
+    link, contents = connection.link, await connection.contents()
+    room = await ask_room(link)
+    snapshots = newest_first(one for one in await read_snapshots(link, contents) if one.run)
+    last = {one.prefix: one for one in reversed(snapshots) if one.run and one.run.owns}
+    sizes, total = sorted((one.record.size, path) for path, one in last.items() if one.maker in predecessors), 0
+    if not (large := [path for size, path in sizes if 2 * (total := total + size) > room.room]):
+        return
+    # Wait until the node has found the inherited claims, because only their local copies can be dropped.
+    async for _ in status_polls(_SEARCH_SECONDS):
+        if not (await ask_unfinished(link)).inheriting:
+            break
+    for path in large:
+        views = contents.scan_folder(path)
+        paths = (view.path async for view in views if view.current and view.current.copies >= room.takers)
+        async for some in abatched(paths, BATCH_MAX):
+            await connection.files().dropper.drop_files(some)

@@ -11,7 +11,7 @@ incomplete listing.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from math import inf
 from stat import S_IFDIR, S_IFLNK, S_IFREG
@@ -19,22 +19,24 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.advice import advise
 from capsa.api.home.connection import CommandContext
-from capsa.api.mount.snapshot_folders import SnapshotFolders
 from capsa.api.mount.spans import OpenFile, SpanCache
 from capsa.api.mount.stats import Scope, Stat, Stats, inode_of, needs_root
 from capsa.api.mount.walk import Listing, ListingPrefetcher
 from capsa.api.mount.watchdog import Watchdog
+from capsa.api.restore.choice import rank_backups, with_later_files
 from capsa.api.view.tree import Item, Tree
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.listings.snapshots import read_snapshots
+from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, open_snapshots, read_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import refuse_read
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root
-from capsa.core.snapshots.folder_names import LATEST
-from capsa.errors import CapsaError, IncompleteError
+from capsa.core.snapshots.folder_names import LATEST, name_folders, name_links
+from capsa.core.snapshots.selector import ID_SHOWN, select_snapshots
+from capsa.errors import CapsaError, IncompleteError, NotFoundError
 from capsa.runtime import TaskGroup, flat_task_group
 from capsa.suppression import suppress_and_log
 
@@ -56,6 +58,7 @@ _ROOTS_SIZE_MAX: Final = 2 * 1024 * 1024
 _ROOTS_SECONDS: Final = 3.0
 _NO_INDEX: Final = ("/.metadata_never_index", "/.trackerignore")
 """Empty files that are not listed. They keep out Spotlight and GNOME's search, which would fetch everything."""
+_OPEN_MAX: Final = 8
 
 
 class _Place(Struct, frozen=True):
@@ -310,3 +313,67 @@ class Volume:
         if any(one.claim not in roots for one in wanted.values()):
             self._schedule_retry()
         return {name: self._stats.of(place.scope, named[name], roots.get(one.claim)) for name, one in wanted.items()}
+
+
+class SnapshotFolders:
+    """The contents of a mount's `snapshots/` directory at one time: a folder per snapshot, and symbolic links."""
+
+    def __init__(
+        self,
+        connection: CommandContext,
+        snapshots: Sequence[StoredSnapshot],
+        latest: Sequence[StoredSnapshot],
+        names: Mapping[str, str],
+    ) -> None:
+        self._connection = connection
+        self.names = name_folders([one for one in snapshots if not isinstance(one, UnreadableSnapshot)], names)
+        """The folder name of each readable snapshot by id.
+
+        It is passed to the next instance, so that names stay stable.
+        """
+        # The folder names of unreadable snapshots are not remembered, because their full ids are unknown.
+        folders = name_folders(snapshots, self.names)
+        self.unreadable = {folders[one.id]: one for one in snapshots if isinstance(one, UnreadableSnapshot)}
+        self.links = name_links(snapshots, folders)
+        """The target folder of each symbolic link, by the link's name."""
+        self._shown = {folders[one.id]: [one] for one in snapshots}
+        self.scopes = {folders[one.id]: Scope(one.id.encode(), one.created * 10**9) for one in snapshots}
+        """The inode namespace and the time of each snapshot folder, by name, oldest first."""
+        if snapshots:
+            newest = self._shown[LATEST] = select_snapshots(LATEST, latest or snapshots, "", connection.clock.now())
+            self.scopes[LATEST] = Scope(LATEST.encode(), newest[-1].created * 10**9)
+        self._open: dict[str, Tree] = {}
+
+    @classmethod
+    async def of(
+        cls, connection: CommandContext, snapshots: Sequence[StoredSnapshot], names: Mapping[str, str]
+    ) -> SnapshotFolders:
+        """Build the directory for snapshots sorted oldest first.
+
+        `names` has the folder names already assigned, by id.
+        """
+        latest, readable = [], [one for one in snapshots if not isinstance(one, UnreadableSnapshot)]
+        for prefix in dict.fromkeys(one.prefix for one in readable):
+            series = [one for one in readable if one.prefix == prefix]
+            latest.append(next(iter(await rank_backups(connection, series)), series[-1]))
+        return cls(connection, snapshots, latest, names)
+
+    def check_readable(self, name: str) -> None:
+        """Raise `NotFoundError` if a name stands, or may stand, for a snapshot whose record cannot be read."""
+        is_uncertain = name == LATEST or name not in self.scopes
+        for folder, snapshot in self.unreadable.items():
+            if is_uncertain or name == folder:
+                hint = advise("Try again when more nodes are running. If it is lost, `capsa forget` removes it.")
+                raise NotFoundError(f"The snapshot {snapshot.id[:ID_SHOWN]} cannot be read.", hint)
+
+    async def open(self, name: str) -> Tree:
+        """Return the file tree of the snapshot folder with this name. The last few opened trees are cached."""
+        if (tree := self._open.get(name)) is None:
+            contents = await open_snapshots(self._connection.link, self._shown[name], self._connection.catalog.pages)
+            if name == LATEST:
+                contents = await with_later_files(self._connection, contents, self._shown[name])
+            tree = Tree(contents)
+            if len(self._open) >= _OPEN_MAX:
+                del self._open[next(iter(self._open))]
+            self._open[name] = tree
+        return tree

@@ -5,11 +5,11 @@ from __future__ import annotations
 import os
 import stat
 import unicodedata
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Container, Iterable, Sequence
 from contextlib import closing, suppress
 from itertools import islice
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from blake3 import blake3
 from msgspec import Struct
@@ -17,9 +17,7 @@ from msgspec.structs import replace
 
 from capsa.api.files.sources import make_sources
 from capsa.api.home.connection import CommandContext
-from capsa.api.restore.deletions import find_freed, without_occupied_folders
 from capsa.api.restore.exclusions import SnapshotExclusions
-from capsa.api.restore.kept_folders import EnclosingFolder, KeptFolders, find_kept_folders
 from capsa.api.restore.plan import RestorePlan
 from capsa.api.snapshots.restores import read_created_folders
 from capsa.client.batches import abatched
@@ -35,6 +33,7 @@ from capsa.client.scan.walk import Skipped, job_at, shown, walk
 from capsa.core.catalog.disk_names import full_path, is_within
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
+from capsa.core.files.attributes import Attributes
 from capsa.core.files.filenames import escape_link_target
 from capsa.core.files.long_paths import is_shortened, shorten
 from capsa.core.files.names import SEPARATOR, folders_of
@@ -42,7 +41,8 @@ from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import RestorePath
 from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, RefusedError
-from capsa.platform.folders import join_device, read_link
+from capsa.platform.files import open_folder
+from capsa.platform.folders import HAS_MODES, join_device, list_folder, read_link
 from capsa.platform.machine.mounts import may_lack_change_time
 from capsa.platform.status import Status, is_placeholder, is_same_file, read_status
 from capsa.runtime import Lane
@@ -356,3 +356,94 @@ def _type_of(version: VersionEntry) -> tuple[int, int]:
     if not version.size and (stored := read_attributes(version)) and stored.special:
         return stat.S_IFMT(stored.mode), join_device(*stored.extras.device or (0, 0))
     return stat.S_IFREG, 0
+
+
+def without_occupied_folders(extra: Sequence[Job]) -> list[Job]:
+    """Filter the entries that a restore would delete: omit each folder that contains anything to keep.
+
+    Such a folder may contain a target, for example. This reads the disk.
+    """
+    deleted = {job.local_path for job in extra}
+    # The innermost folders come first, because a folder that stays also keeps its parents from being deleted.
+    for folder in sorted((job.local_path for job in extra if job.is_folder), key=len, reverse=True):
+        with suppress(OSError):  # the attempt to delete the folder reports this
+            if any(f"{folder}{os.sep}{name}" not in deleted for name in _names_in(folder)):
+                deleted.remove(folder)
+    return [job for job in extra if job.local_path in deleted]
+
+
+def find_freed(paths: Iterable[Path], deleted: Sequence[Job]) -> set[Path]:
+    """Return the blocked destination paths that become free when the given entries are deleted.
+
+    A path is freed if it or one of its parents is deleted. This reads the disk, which may ignore letter case.
+    """
+    spellings: dict[str, list[str]] = {}
+    for job in deleted:
+        spellings.setdefault(job.local_path.casefold(), []).append(job.local_path)
+
+    def is_deleted(path: Path) -> bool:
+        return any(_is_same_entry(path, other) for other in spellings.get(str(path).casefold(), ()))
+
+    return {path for path in paths if any(map(is_deleted, (path, *path.parents)))}
+
+
+def _names_in(folder: str) -> list[str]:
+    descriptor = open_folder(folder, follow=False, keep_access_time=True)
+    try:
+        return list(list_folder(descriptor))
+    finally:
+        os.close(descriptor)
+
+
+def _is_same_entry(path: Path, other: str) -> bool:
+    first, second = status_of(path, follow=False), status_of(other, follow=False)
+    return first is not None and second is not None and is_same_file(first, second)
+
+
+class EnclosingFolder(NamedTuple):
+    """A folder of the backup that is not restored for its own sake, such as the parent of an included file."""
+
+    stored_path: str
+    path: str
+    stored: Attributes | None
+    """The attributes that the backup has for the folder, if any."""
+
+
+class KeptFolders(Struct):
+    """The parent folders of restored files, divided into existing folders and folders that the restore creates."""
+
+    paths: dict[str, str] = {}
+    """The local paths of the folders that existed before the restore, by stored path."""
+    created: list[str] = []
+    """The stored paths of the folders that the restore creates. They get the attributes from the backup."""
+    more_open: list[str] = []
+    """The paths of the existing folders whose permissions give more users access than in the backup."""
+
+
+def find_kept_folders(folders: Iterable[EnclosingFolder], created: Container[str]) -> KeptFolders:
+    """Check which parent folders existed before the restore, and so keep their own permissions.
+
+    `created` contains the stored paths of the folders that an interrupted attempt has created.
+    """
+    kept = KeptFolders()
+    for stored_path, path, stored in folders:
+        status = status_of(path, follow=False)
+        if (
+            status is None
+            or not stat.S_ISDIR(status.st_mode)
+            or any(one in created for one in (stored_path, *folders_of(stored_path)))
+        ):
+            kept.created.append(stored_path)
+            continue
+        kept.paths[stored_path] = path
+        if HAS_MODES and stored is not None and _admits_more(status, stored):
+            kept.more_open.append(path)
+    return kept
+
+
+def _admits_more(status: Status, stored: Attributes) -> bool:
+    """Whether a folder can be entered by a group, or by other users, who could not enter the stored one."""
+    if stored.mode & stat.S_IXOTH:
+        return False
+    admitted = stored.mode if status.st_gid == stored.group.number else 0
+    return bool(status.st_mode & ~admitted & (stat.S_IXGRP | stat.S_IXOTH))

@@ -24,9 +24,9 @@ from capsa.api.targets.disks import check_parity_choice, warn_of_file_system
 from capsa.api.targets.inheritance import count_catalogs_from_targets, count_inherited
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
 from capsa.api.targets.outcomes import TargetUpdate, advise_on_empty_server, describe_error, describe_work
-from capsa.api.targets.sole_copies import describe_sole_copies
 from capsa.api.targets.space import offer_releases
-from capsa.client.copies.targets import finish_task
+from capsa.client.copies.targets import ask_sole_claims, finish_task
+from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import (
     AddTarget,
@@ -37,12 +37,13 @@ from capsa.core.control.targets import (
     WorkOnTarget,
 )
 from capsa.core.ids import CLAIM_ID_SIZE
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.target_kinds import TargetKind
 from capsa.core.targets.layout import NAME_SIZE_MAX
 from capsa.core.targets.skipped import describe_skipped
 from capsa.core.targets.state import state_key
 from capsa.core.targets.update_plan import Deletion, combine_attempts, needs_recount, plan_deletion, plan_second_round
-from capsa.core.text.quantities import count_of
+from capsa.core.text.quantities import count_of, join
 from capsa.errors import (
     CapsaError,
     IntegrityError,
@@ -58,6 +59,7 @@ _BIN_DAYS_MAX: Final = 3650
 
 MayDelete = Callable[[], Awaitable[bool]]
 """A callback that says whether data may be deleted from a target now. It is called only if a deletion is planned."""
+_NAMED_MAX: Final = 3
 
 
 class AddedTarget(Struct, frozen=True):
@@ -384,3 +386,46 @@ async def run_task(
     """
     request = WorkOnTarget(connection.entropy.take(CLAIM_ID_SIZE), task, target, address)
     return await finish_task(connection.link, request, progress)
+
+
+async def describe_sole_copies(connection: CommandContext, target: TargetLine) -> str:
+    """Return a sentence on what would be lost without a target; empty if nothing would.
+
+    Files and snapshots are named only if the keys are unlocked and the catalog can be read.
+    """
+    if not (claims := await ask_sole_claims(connection.link, target.id)):
+        return ""
+    if connection.opened is not None:
+        with suppress_and_log(CapsaError, reason="The warning is given without the names of the files."):
+            if named := await _name_needs(connection, claims):
+                return f"Only {target.name} has {named}."
+    return f"Only {target.name} has some of your data."
+
+
+async def _name_needs(connection: CommandContext, claims: set[bytes]) -> str:
+    """Return `2 files (a and b) and data of 1 snapshot (1a2b3c4d)` for the needed data under these claims."""
+    needed = await NeededData.open(connection.link, await connection.contents())
+    paths, files, earlier_versions, snapshot_bits = list[str](), 0, 0, 0
+    async for need in needed.everything():
+        if need.claim not in claims:
+            continue
+        snapshot_bits |= need.snapshots
+        if need.version is not None and need.is_current:
+            files += 1
+            paths += [need.version.key] if len(paths) < _NAMED_MAX else []
+        elif need.version is not None and need.view is not None:
+            earlier_versions += 1
+    snapshots = [one.id[:ID_SHOWN] for one in needed.select(snapshot_bits)]
+    named = []
+    if files:
+        named.append(f"{count_of(files, 'file')} ({_list_first(paths, files)})")
+    if earlier_versions:
+        named.append(count_of(earlier_versions, "earlier version"))
+    if snapshots:
+        named.append(f"data of {count_of(len(snapshots), 'snapshot')} ({_list_first(snapshots, len(snapshots))})")
+    return join(named)
+
+
+def _list_first(names: list[str], total: int) -> str:
+    more = [f"{total - _NAMED_MAX:,} more"] if total > _NAMED_MAX else []
+    return join([*names[:_NAMED_MAX], *more])

@@ -23,6 +23,7 @@ from capsa.client.encode.intake import Content, Destination, Intake, IntakeBuffe
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.access import Right
 from capsa.core.catalog import histories
+from capsa.core.catalog.conflicts import overtaken_versions
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, HistoryItem, VersionPolicy, history_of, is_replaceable
 from capsa.core.catalog.labels import (
@@ -43,7 +44,6 @@ from capsa.core.catalog.notes import attributes_of
 from capsa.core.catalog.removals import Marker
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
-from capsa.core.conflicts import overtaken_versions
 from capsa.core.files.exact_names import path_of_name, stored_form
 from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR
 from capsa.core.files.pages import Kind

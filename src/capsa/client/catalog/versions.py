@@ -9,10 +9,10 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from capsa.advice import Advice, at_terminal
+from capsa.core.catalog.conflicts import conflicting_versions
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import labels_of
 from capsa.core.catalog.view import PathView
-from capsa.core.conflicts import conflicting_versions
 from capsa.core.encoding import encode
 from capsa.core.files.names import nothing_under
 from capsa.core.ids import format_id

@@ -21,6 +21,7 @@ from capsa.client.copies.replication import find_irreplaceable
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import ChangeChain, TellChain, closing_heads, new_chain
+from capsa.core.catalog.conflicts import Vector, as_tracked, is_tracked, vector_for_write
 from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, VersionEntry
 from capsa.core.catalog.folds import MERGES_MAX, MergeProgress, seen_by
 from capsa.core.catalog.heads import Head, make_head
@@ -29,7 +30,6 @@ from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.removals import CapRoot, Marker, Tombstone, VersionVector, tombstones_in
 from capsa.core.catalog.update import Update, insert
 from capsa.core.claims import RELEASE_CLAIMS_MAX, make_release, page_claim
-from capsa.core.conflicts import Vector, as_tracked, is_tracked, vector_for_write
 from capsa.core.control.commands import (
     RELEASES_MAX,
     CancelRelease,
@@ -430,7 +430,7 @@ class CatalogTransaction:
     async def _note_seen_versions(self) -> None:
         """Record a version vector for each written or hidden path, so that concurrent writes count as conflicts.
 
-        The vector names the other computers' versions that this computer has seen (`capsa.core.conflicts`).
+        The vector names the other computers' versions that this computer has seen (`capsa.core.catalog.conflicts`).
         """
         paths = [one.key for one in self.entries if isinstance(one, VersionEntry) and is_tracked(one)]
         for path, view in (await self.before.look_up_all([*paths, *self._hidden_paths])).items():

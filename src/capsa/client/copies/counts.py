@@ -19,9 +19,9 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
+from capsa.core.catalog.conflicts import conflicting_versions
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import PathView
-from capsa.core.conflicts import conflicting_versions
 from capsa.core.control.catalog import DescribeDevice
 from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout, CountWatched, Greet
 from capsa.core.control.status import Holders, Unfinished

@@ -44,7 +44,7 @@ from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
 
 FOLDER: Final = ".capsa-snapshots"
-"""The hidden catalog folder that holds the snapshot records. capsa 0.1.0 lists them as ordinary files."""
+"""The hidden catalog folder that holds the snapshot records."""
 _OVERLAY: Final = NodeId(bytes(31) + b"\1")
 _IN_MEMORY: Final = bytes(32)
 """The dummy encryption key for tree pages that exist only in memory."""

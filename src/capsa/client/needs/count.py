@@ -18,8 +18,8 @@ from capsa.client.listings.snapshots import StoredSnapshot, is_whole_record
 from capsa.client.needs.inherited import InheritedNeeds
 from capsa.client.needs.missing import MissingSearch
 from capsa.client.needs.walk import Need, NeededData
+from capsa.core.catalog.conflicts import conflicting_versions
 from capsa.core.claims import is_page_claim
-from capsa.core.conflicts import conflicting_versions
 from capsa.core.control.claims import BinHolders
 from capsa.core.copies.grades import FileCount, Grade, GradeSummary, KeepCount, NeededClaim, Replication
 from capsa.core.copies.locations import ShareCount

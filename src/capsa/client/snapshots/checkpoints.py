@@ -26,7 +26,7 @@ _MARK: Final = b"done"
 async def read_checkpoint(contents: CatalogView, device: NodeId, folder: str) -> int | None:
     """Return the catalog's Lamport time up to which a device's backups of a watched folder have finished.
 
-    Returns None if no such checkpoint was recorded, as with capsa 0.3.0.
+    Returns None if no such checkpoint was recorded.
     """
     async for view in contents.scan_all(prefix := _prefix_of(device, folder)):
         with suppress(ValueError):

@@ -97,6 +97,14 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
         return cls(**(copied | converted))
 
     @property
+    def is_certainly_of_backup(self) -> bool:
+        """Whether `capsa backup` has certainly created this job, and not `put` with a `[[keep]]` table of 0.2.0.
+
+        The record does not say so, but such a table had neither of these settings.
+        """
+        return not self.caches or self.local_copy != "yes"
+
+    @property
     def period(self) -> int:
         """Return the seconds from one run to the next."""
         return self.every if self.at is None else DAY

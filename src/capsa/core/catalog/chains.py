@@ -25,10 +25,7 @@ from capsa.core.messages import Blob, Blobs, Count, Done, Id, Ids, Message, Requ
 from capsa.core.signatures import encode_signed
 
 CLOSED: Final = 2**62
-"""The sequence number from which a catalog head (signed root pointer) marks the end of a forked history.
-
-Older nodes treat such a head as ordinary.
-"""
+"""The sequence number from which a catalog head (signed root pointer) marks the end of a forked history."""
 BRANCHES_MAX: Final = 16
 """The maximum number of branch tips that a computer remembers of its forked chain of catalog heads."""
 
@@ -39,8 +36,8 @@ def new_chain(
     """Create a virtual device for a new chain of catalog heads. Return its id and the statements that certify it.
 
     The device's key, made from the random `seed`, signs only these statements, because the owner signs the heads. So
-    the key is discarded, and nobody can run a node with it. The device claims to read all formats, since nodes of capsa
-    0.1.0 wait for each device. `home` is the computer that writes the chain; the device counts as revoked when that
+    the key is discarded, and nobody can run a node with it. The device claims to read all formats, since the previous
+    release waits for each device. `home` is the computer that writes the chain; the device counts as revoked when that
     computer is.
     """
     key = DeviceKey(seed)

@@ -120,7 +120,7 @@ class Note(_Decoded, frozen=True, gc=False):
 
 
 class VersionVector(_Decoded, frozen=True, gc=False):
-    """The versions of a path that a writer has seen, by which `capsa.core.conflicts` detects conflicts."""
+    """The versions of a path that a writer has seen, by which `capsa.core.catalog.conflicts` detects conflicts."""
 
     seen: tuple[tuple[bytes, int], ...]
     """Pairs of the first `WRITER_SIZE` bytes of a device's id, and the highest Lamport time seen from that device."""

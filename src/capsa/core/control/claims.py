@@ -33,7 +33,7 @@ BIN_DAYS: Final = 30
 """For how long a node keeps blocks in its bin, unless its operator says otherwise."""
 BIN_SECONDS: Final = BIN_DAYS * 86400.0
 OLD_BIN_DAYS: Final = 7
-"""The number of days for which nodes of capsa 0.2.0 and earlier keep blocks in their bin."""
+"""The days for which a node is assumed to keep blocks in its bin, if it has not announced its period."""
 RESTORED_BLOCKS_MAX: Final = 16
 """The maximum number of blocks in one `RestoreBlocks` request. The node holds all in memory, and may fetch each."""
 
@@ -134,7 +134,7 @@ class SnapshotClaims(Request[ClaimsOfBatch], frozen=True, array_like=True):
     )
     """A filter on the claims (pins) that were taken over from revoked computers: the id prefixes to include.
 
-    None, which capsa 0.3.0 sends, includes all such claims.
+    None includes all such claims.
     """
 
 

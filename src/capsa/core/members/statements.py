@@ -167,7 +167,7 @@ class Confirmation(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Replacement(msgspec.Struct, frozen=True, array_like=True):
-    """An owner's statement that a new device replaces an old device (`capsa.core.members.replacements`)."""
+    """An owner's statement that a new device replaces an old device (`capsa.core.members.roster`)."""
 
     old: Hash32
     new: Hash32
@@ -223,7 +223,7 @@ class NodeRecord(msgspec.Struct, frozen=True, array_like=True):
 
 
 class AwayRecord(NodeRecord, frozen=True, array_like=True):
-    """The record of a node that will be away until a Unix time. Nodes of capsa 0.1.0 never get it."""
+    """The record of a node that will be away until a Unix time."""
 
     away_until: Seconds
 

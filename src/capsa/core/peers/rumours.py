@@ -69,7 +69,7 @@ class ProbeFor(Request["ProbedFor"], frozen=True, array_like=True):
 
 
 class ProbedFor(Message, frozen=True, array_like=True):
-    """The reply to `ProbeFor`: whether the probed node answered, and its signed proof, which older nodes omit."""
+    """The reply to `ProbeFor`: whether the probed node answered, and its signed proof."""
 
     code = 67
     reached: bool

@@ -38,9 +38,8 @@ from capsa.node.control.members import MemberHandlers
 from capsa.node.control.packs import PackHandlers
 from capsa.node.control.puts import PutHandlers
 from capsa.node.control.status import StatusHandlers
-from capsa.node.control.target_bins import TargetBinHandlers
 from capsa.node.control.target_drill import TargetDrillHandlers
-from capsa.node.control.targets import TargetHandlers
+from capsa.node.control.targets import TargetBinHandlers, TargetHandlers
 from capsa.node.control.verification import Verifier
 from capsa.node.control.visits import VisitHandlers
 from capsa.node.copies.stack import ReplicationStack

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from capsa.advice import advise, at_terminal
 from capsa.core.claims import ReleaseNote
 from capsa.core.control import targets as t
+from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
 from capsa.core.copies.grades import TARGETS_MAX
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX, Done
@@ -26,6 +27,7 @@ from capsa.errors import BusyError, CapsaError, LostConnectionError, NotFoundErr
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
+from capsa.node.targets.collection import BinContents, Hindrance
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import Listing, TargetRecord
@@ -342,3 +344,34 @@ class TargetHandlers(Component):
         taken, wanted = {one.name.casefold() for one in self._registry.records.values()}, wanted[: NAME_SIZE_MAX - 3]
         names = (wanted if number == 1 else f"{wanted}-{number}" for number in range(1, TARGETS_MAX + 2))
         return next(name for name in names if name.casefold() not in taken)
+
+
+class TargetBinHandlers:
+    """Answers a command's requests to preview what emptying a backup target's bin (trash) would delete.
+
+    The bin is examined once, and the result is returned in paginated replies.
+    """
+
+    def __init__(self, keeper: TargetKeeper) -> None:
+        self._keeper = keeper
+        self._unfinished: dict[str, BinContents] = {}
+        """The results whose last page has not been asked for yet, by the ids of their targets."""
+        self.handlers: Handlers = {DescribeTargetBin: self._describe}
+
+    async def _describe(self, session: Session, message: DescribeTargetBin, payload: memoryview) -> Answer:
+        found = self._unfinished.pop(message.id, None)
+        if found is None or not message.after:
+            connection = self._keeper.connection(message.id)
+            async with connection.write_lock:
+                await connection.locate()
+                found = await self._keeper.collector.examine_bin(connection)
+        start = bisect_right(found.claims, message.after)
+        claims, is_last = tuple(found.claims[start : start + LIST_MAX]), start + LIST_MAX >= len(found.claims)
+        if not is_last:
+            self._unfinished[message.id] = found
+        only_there = tuple(index for index, claim in enumerate(claims) if claim in found.only_there)
+        last = b"" if is_last else claims[-1]
+        hindrance = found.hindrance or Hindrance("")
+        return TargetBin(
+            hindrance.reason, found.size, found.retained, claims, only_there, last, str(hindrance.advice)
+        ), ()

@@ -88,8 +88,7 @@ class Inheritance(Component):
         """Ask other nodes for releases and copies of a claim part; return the claims that may be fully recoverable.
 
         Some blocks may be on offline nodes: repair then does what it can now, and the rest when they return. A block in
-        a holder's bin counts as gone, because capsa 0.1.0 does not report releases, and deleted files must not
-        reappear.
+        a holder's bin counts as gone, because deleted files must not reappear.
         """
         released = await self._releases.learn_all(part) | {*await self._storage.segments.released_in(part.digest)}
         await self._on_disk(self._state.claims.end, sorted(released))

@@ -8,7 +8,7 @@ with the deadlines of `pacing`. No worker thread ever waits for the network.
 - Reading: `ranges` downloads byte ranges of objects.
 - Maintenance: `listing` finds objects that have appeared or disappeared, `inspection` verifies objects, and
   `compaction` frees unused space. `upkeep` holds the code that the last two share.
-- Locking: `lease` keeps a second writer away with a marker object. If the marker disappears, `alarm` holds back all
+- Locking: `lease` keeps a second writer away with a marker object. If the marker disappears, it holds back all
   confirmations until the bucket has been listed again.
 
 `network_state` stores the membership and the catalog heads in the same bucket.

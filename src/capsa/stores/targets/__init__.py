@@ -6,6 +6,5 @@
 - `aliases` tells a second name of a target from a copy of it.
 - `store` is one computer's block store on a target.
 - `tier` lets the local store account for blocks that exist only on a target.
-- `shared_reads` reads such a block only once for all who ask for it at the same time.
 - `parity` writes parity files and spare states, and `correction` uses the parity files to repair reads.
 """

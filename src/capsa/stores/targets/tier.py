@@ -6,6 +6,7 @@ deduplicated, counted, restored and sent to new members. Only reading needs the 
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
@@ -14,11 +15,10 @@ import apsw
 
 from capsa.core.ids import BlockId, Buffer, OwnerId
 from capsa.errors import NoSpaceError, NotFoundError
-from capsa.runtime import Lane, Workers
+from capsa.runtime import Lane, Workers, shielded
 from capsa.stores.disk import Disk, file_status
 from capsa.stores.recovery.startup import translating_store_errors
 from capsa.stores.segments import SegmentStore
-from capsa.stores.targets.shared_reads import SharedReads
 from capsa.stores.wrappers.base import StoreWrapper
 
 TABLE_NAME: Final = "targets.db"
@@ -242,3 +242,29 @@ class TargetTier(StoreWrapper):
     async def _on_no_target(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         on_targets = await self._find(blocks)
         return [block for block in blocks if block not in on_targets]
+
+
+class SharedReads:
+    """Reads a block from the targets only once for all who ask for it at the same time.
+
+    A member repeats a request that a slow target has made late, while the first read still waits for its turn. If each
+    repetition were read, too, the target's queue would grow faster than it is served, and the owner's reads would
+    starve.
+    """
+
+    def __init__(self) -> None:
+        self._results: dict[BlockId, asyncio.Future[Buffer | None]] = {}
+
+    async def read(self, block: BlockId, read: Callable[[], Awaitable[Buffer]]) -> Buffer:
+        """Return the result of a running read of the block. If there is none, or it does not succeed, call `read`."""
+        while (running := self._results.get(block)) is not None:
+            if (data := await shielded(running)) is not None:
+                return data
+        result = self._results[block] = asyncio.get_running_loop().create_future()
+        data = None
+        try:
+            data = await read()
+            return data
+        finally:
+            del self._results[block]
+            result.set_result(data)

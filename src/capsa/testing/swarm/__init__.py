@@ -10,8 +10,8 @@ Begin with `simulation`. These modules check the invariants of the default workl
 - `promises`: acknowledged copies are durably on the disks. The sequence numbers of a device's catalog heads only grow.
 - `checking`: no claimed or retained block is dropped, and counted copies exist, before and after healing. Forks are
   reported. Each index equals a rebuilt index.
-- `leaving`: when a node is lost permanently, the others replace its copies (at the end of a fifth of the runs).
+- `simulation`: when a node is lost permanently, the others replace its copies (at the end of a fifth of the runs).
 - `simulation`, `checking`, `ciphers`: no plaintext is sent or stored, and no key and nonce encrypt two plaintexts.
-- `checking`, `results`, `campaign`: memory and tasks are bounded, every call ends, and a seed gives the same events
+- `checking`, `results`, `command`: memory and tasks are bounded, every call ends, and a seed gives the same events
   each time.
 """

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import errno
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace as copy
 from itertools import combinations, cycle
 from typing import Any, Final
 
 from msgspec.structs import replace
 
+from capsa.core.copies.placement import Candidate, NodeRankings, picks
 from capsa.core.ids import BlockId
 from capsa.core.store.segments import RECORD_HEADER_SIZE, RecordKind
 from capsa.errors import DiskError, HomeError, NoSpaceError
@@ -19,7 +20,6 @@ from capsa.node.app import Node
 from capsa.node.settings import NodeConfig
 from capsa.testing.swarm.coverage import Coverage, RareEvent
 from capsa.testing.swarm.disk_records import DiskRecords, record_at
-from capsa.testing.swarm.expected import expected_copies
 from capsa.testing.swarm.plans import Plan
 from capsa.testing.swarm.promises import Promise, Promises
 from capsa.testing.world.disk import SimDisk
@@ -230,3 +230,30 @@ def _has_failed(error: BaseException) -> bool:
     """Whether an out-of-space error was really caused by an I/O error. SQLite does not tell them apart."""
     cause = error.__cause__
     return cause is not None and ((isinstance(cause, OSError) and cause.errno == errno.EIO) or _has_failed(cause))
+
+
+def expected_copies(
+    grid: Grid, promises: Iterable[Promise], lost_store: Collection[str], forgotten: Mapping[BlockId, int]
+) -> Iterator[tuple[Promise, BlockId, int]]:
+    """Yield (acknowledged write, block, copies): how many copies each block must have once faults are repaired.
+
+    That is the number that its claim wants, with two exceptions, which last until other nodes repair the block:
+
+    - A node that stored a block in place of an offline holder, and then lost it, does not get it again. It is not a
+      regular holder, and the regular holder was never asked.
+    - After a power failure, a record may be missing from the index. If its header is damaged too, or a faulty disk
+      never wrote it, nothing says which block the record had.
+
+    `lost_store` names the nodes that lost their whole store. `forgotten` gives, for each block, the number of nodes
+    that may no longer know that they should hold it.
+    """
+    members = {member.device.node: member for member in grid.members.values()}
+    orders = NodeRankings(Candidate(node, one.keys.owner, "", one.config.capacity) for node, one in members.items())
+    nodes = {grid.members[name].device.node for name in lost_store}
+    for promise in promises:
+        owner = members[promise.home].keys.owner
+        for block in promise.blocks:
+            right = picks(
+                orders.of(block), copies=promise.wanted - 1, home=promise.home, home_owner=owner, home_zone=""
+            )
+            yield promise, block, promise.wanted - len(nodes - {promise.home, *right}) - forgotten[block]

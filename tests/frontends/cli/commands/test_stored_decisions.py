@@ -12,7 +12,7 @@ from capsa.api.snapshots.notes import StateFiles
 from capsa.frontends.cli.exits import Exit
 from tests.frontends.cli.commands.backing import read, write
 from tests.frontends.cli.commands.target_owner import ann, film
-from tests.releases.capsas import released
+from tests.releases.capsas import PREVIOUS, released
 
 __all__ = ["ann"]
 
@@ -111,7 +111,7 @@ def test_a_damaged_cache_reads_as_empty(tmp_path):
 
 @pytest.mark.full
 def test_the_last_release_follows_and_changes_the_decisions_of_this_version(ann):
-    old = released("0.5.0")
+    old = released(PREVIOUS)
     ann("forget", ann.backup("--to", ann.usb, "--local-copy", "no").last["snapshot"]["id"])
     [record] = ann.home.glob("snapshots/local-copy-*")
     (ann.docs / "note").unlink()

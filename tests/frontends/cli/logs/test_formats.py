@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from capsa.frontends.cli.logs.formats import JournalFormat, JsonFormat, TextFormat
+from capsa.frontends.cli.logs.setup import JournalFormat, JsonFormat, TextFormat
 
 FORMATS = (TextFormat(), JournalFormat(), JsonFormat())
 

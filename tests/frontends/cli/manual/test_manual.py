@@ -14,8 +14,7 @@ from capsa.frontends.cli.commands import PURPOSES, SUMMARIES
 from capsa.frontends.cli.exits import MEANINGS, Exit
 from capsa.frontends.cli.loader import load
 from capsa.frontends.cli.manual.help_text import WIDTH
-from capsa.frontends.cli.manual.pages import page, page_name
-from capsa.frontends.cli.manual.roff import bold, escape, line, literal, placeholder
+from capsa.frontends.cli.manual.pages import bold, escape, line, literal, page, page_name, placeholder
 from capsa.frontends.cli.manual.syntax import arguments_of
 from capsa.frontends.cli.parser import command_parser, help_on, parse
 

@@ -89,6 +89,16 @@ class FoundBackup(Struct, frozen=True):
     """The warning about the pinned snapshots, with its remedies. `shown.warning` is its text."""
 
     @property
+    def has_watch_runs(self) -> bool:
+        """Whether the folder was watched for changes, so that files may have been stored after its last snapshot."""
+        return self.folder.watch and any(one.run for one in self.snapshots[:1])
+
+    @property
+    def may_lack_checkpoints(self) -> bool:
+        """Whether runs may have finished without any record, as those of capsa 0.2.0 did."""
+        return (self.folder.watch or not self.record.written) and not self.has_watch_runs
+
+    @property
     def time(self) -> float:
         """The Unix time of the folder's last backup; 0 if none has finished."""
         return self.shown.last.timestamp() if self.shown.last else 0.0

@@ -298,7 +298,7 @@ async def resume_backup(
         )
     for missing in (one for one in map(local, files) if not status_of(one)):
         notes.append(Advice.of(f"The exclude file {missing} is missing, so backups fail.") + MISSING_HINT)
-    if later.readable and (snapshot or anyway or _has_watch_runs(backup)):
+    if later.readable and (snapshot or anyway or backup.has_watch_runs):
         await make_snapshot(connection, stored_path, OUTSIDE_BACKUP)
         notes.append(
             f"The snapshot '{OUTSIDE_BACKUP}' keeps {count_of(later.readable, 'file')} stored after the last complete"
@@ -313,9 +313,11 @@ async def resume_backup(
         )
     current_targets = await find_current_targets(connection)
     async with named_lock(root, RESUME_LOCK):
-        # These values show that `capsa backup` created the job, since earlier releases had neither setting.
-        is_of_backup = not job.caches or job.local_copy != "yes"
-        used = None if backup.is_unscheduled else add_folder(root, job, rules, {"movable": is_of_backup}).forget
+        used = (
+            None
+            if backup.is_unscheduled
+            else add_folder(root, job, rules, {"movable": job.is_certainly_of_backup}).forget
+        )
         await _mark_handled(connection, found, is_taken_over=backup.is_unscheduled)
     # The restore is over: either the folder is complete, or the owner has accepted that files are missing.
     for begun in read_unfinished(root):
@@ -472,16 +474,11 @@ def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None, root: Pat
     return place
 
 
-def _has_watch_runs(backup: FoundBackup) -> bool:
-    """Whether the folder was watched for changes, so that files may have been stored after its last snapshot."""
-    return backup.folder.watch and any(one.run for one in backup.snapshots[:1])
-
-
 async def _choose(connection: CommandContext, backup: FoundBackup) -> _WholeBackup:
     """Choose the newest backup of a replaced computer's folder that can be restored completely.
 
-    Backups of a watched folder, and backups by capsa 0.2.0, can finish without a snapshot. Their files are included if
-    none of them is lost.
+    Some backups, such as those of a watched folder, can finish without a snapshot. Their files are included if none of
+    them is lost.
     """
     link, stored_path, catalog = connection.link, backup.shown.key, await connection.contents()
     begun = {one.snapshot for one in read_unfinished(connection.home.root) if one.in_place and one.key == stored_path}
@@ -491,7 +488,7 @@ async def _choose(connection: CommandContext, backup: FoundBackup) -> _WholeBack
         return _WholeBackup(None, catalog, await find_later_changes(connection, stored_path, None, catalog))
     newest, before = backup.snapshots[0], open_snapshot(link, snapshot)
     is_outdated = snapshot is not newest
-    if _has_watch_runs(backup):
+    if backup.has_watch_runs:
         # The newest snapshot may have been passed over because its listing cannot be read.
         with unless_unreadable() if is_outdated else nullcontext():
             finished = await with_later_files(connection, open_snapshot(link, newest), [newest])
@@ -501,8 +498,7 @@ async def _choose(connection: CommandContext, backup: FoundBackup) -> _WholeBack
                 )
             is_outdated |= bool(finished.made)
     later = await find_later_changes(connection, stored_path, before, catalog)
-    lacks_checkpoints = (backup.folder.watch or not backup.record.written) and not _has_watch_runs(backup)
-    if lacks_checkpoints and not later.lost and (later.readable or later.removed):
+    if backup.may_lack_checkpoints and not later.lost and (later.readable or later.removed):
         return _WholeBackup(None, catalog, later)
     return _WholeBackup(snapshot, before, later, is_outdated)
 
@@ -521,7 +517,7 @@ def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[Hint]:
             f"If {computer} ran capsa 0.3.0 or older, deleted files may reappear, and only some files may be from "
             "its last backup."
         )
-        if not _has_watch_runs(backup):
+        if not backup.has_watch_runs:
             return
     elif snapshot is not backup.snapshots[0]:
         passed, used = (f"{show_moment(one.created)} ({one.id[:ID_SHOWN]})" for one in (backup.snapshots[0], snapshot))

@@ -11,7 +11,7 @@ checks rely only on the output of commands, and on trial recoveries from copies 
 - `statements`, after each action: a new computer can recover from a target all files that a status, `verify`, a drill
   or a backup reported to be there, except for damage that no read has encountered. The named members together must
   provide the files, too.
-- `lasting_faults`, after each action: a full target, an unreadable segment and repaired damage stay in the status.
+- `statements`, after each action: a full target, an unreadable segment and repaired damage stay in the status.
 - `final_checks`: there are no false alarms. Once the faults have ended and the advice was followed, every target has
   everything, and all commands say so.
 - `faults`: damage costs a recovery only the damaged blocks, and nothing if parity can correct it. Adding a clone does

@@ -11,18 +11,19 @@ from functools import partial
 from itertools import count
 from typing import Final
 
-from capsa.advice import Remedy
+from capsa.advice import Advice, Remedy
 from capsa.api.backup.arguments import BackupArguments
 from capsa.api.backup.command import backup
 from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.backup.jobs.resume import dismiss_backup
-from capsa.api.backup.jobs.targets import stop_using_target
+from capsa.api.backup.jobs.targets import stop_using_target, use_target
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog.listing import list_files
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.remove import remove
 from capsa.api.health.acknowledgement import acknowledge
+from capsa.api.health.assessment import assess
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.restore.run import dismiss_restore
@@ -45,7 +46,6 @@ from capsa.testing.swarm.targets.media import MediaSet, Medium, says_full
 from capsa.testing.swarm.targets.owner import BIN_DAYS, Owner, is_all_verified
 from capsa.testing.swarm.targets.plans import ends_with_clearance
 from capsa.testing.swarm.targets.recoveries import Recoveries, can_read, file_of
-from capsa.testing.swarm.targets.remedies import follow_remedies
 from capsa.testing.swarm.targets.statements import Statements
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cluster import GOSSIP_SECONDS, QUICK, Cluster, Command
@@ -423,3 +423,37 @@ class FinalChecks:
             if not (self._cluster.has_moved and is_of_records):
                 due |= found
         return due & removed
+
+
+async def follow_remedies(connection: CommandContext) -> Finding | None:
+    """Test the advice of the health status, by running one recommended command for each warning.
+
+    Returns a warning that persists although its command has succeeded; None if there is no such warning.
+    """
+    for finding in (await assess(connection, None)).health_status.findings:
+        # No clone is left at the end of a run, so a disk in another place has moved, and is added there.
+        remedies = sorted(Advice.of(finding.advice).remedies, key=lambda remedy: remedy.action != "target add")
+        for remedy in remedies:
+            if not remedy.placeholders and await _carry_out(connection, remedy):
+                if finding in (await assess(connection, None)).health_status.findings:
+                    return finding
+                break
+    return None
+
+
+async def _carry_out(connection: CommandContext, remedy: Remedy) -> bool:
+    """Run a command that a health warning recommends, unless it gives up data; return whether it ran successfully."""
+    match remedy.words:
+        case ("target", "sync"):
+            return all(update.state == "current" for update in await sync_targets(connection))
+        case ("target", "add", place):
+            await use_target(connection, place, {})
+        case ("restore", folder, "--dismiss"):
+            await dismiss_restore(connection, folder)
+        case ("acknowledge",):
+            await acknowledge(connection)
+        case ("acknowledge", folder) if not folder.startswith("--"):
+            await acknowledge(connection, folder)
+        case _:
+            return False
+    return True

@@ -8,17 +8,17 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry, encode_entry, read_entry
-from capsa.core.catalog.labels import Labels, with_labels
-from capsa.core.catalog.removals import Marker, VersionVector
-from capsa.core.catalog.view import PathView
-from capsa.core.conflicts import (
+from capsa.core.catalog.conflicts import (
     as_tracked,
     conflicting_versions,
     overtaken_versions,
     vector_for_acknowledgement,
     vector_for_write,
 )
+from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry, encode_entry, read_entry
+from capsa.core.catalog.labels import Labels, with_labels
+from capsa.core.catalog.removals import Marker, VersionVector
+from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 
 
@@ -110,7 +110,7 @@ def test_only_the_first_write_after_another_computers_needs_a_note():
 
 
 def test_the_entries_are_frozen():
-    for vector in json.loads((Path(__file__).parents[1] / "vectors" / "conflicts.json").read_text()):
+    for vector in json.loads((Path(__file__).parents[2] / "vectors" / "conflicts.json").read_text()):
         assert [encode_entry(one).hex() for one in play(vector["story"])] == vector["entries"]
         assert hidden(read_entry(bytes.fromhex(one)) for one in vector["entries"]) == vector["hidden"]
 
