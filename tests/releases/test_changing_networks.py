@@ -43,6 +43,20 @@ def test_backups_of_the_release_move_to_a_friend_who_runs_the_previous_release(p
         ann.lose_computer()
 
 
+def test_the_previous_release_moves_its_backups_to_a_friend_who_has_upgraded(people):
+    ann = people("Ann", capsa=released(PREVIOUS)).init("--copies", "1")
+    ben = people("Ben").init("--copies", "1").up()
+    ann.back_up("--to", ann.usb)
+
+    ann.join(ben)
+
+    assert not ben("status").last["waits_for"]
+    ann.up().wait_for_copies()
+    ann.lose_computer()
+    ann.recover_from(ben)
+    ann.check_backups()
+
+
 def test_release_restores_from_a_disk_that_stayed_in_the_drawer(people):
     ann, ben = people("Ann").init("--copies", "1"), people("Ben").init("--copies", "1").up()
     ann.back_up("--to", ann.usb)

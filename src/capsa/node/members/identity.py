@@ -39,6 +39,19 @@ class GuestIdentity(SharedSecret):
         super().__init__(device, card.network, card.secret)
         self._card = card
         self._credentials = tuple(map(encode_signed, credentials))
+        self._newer_secret: bytes | None = None
+
+    @property
+    def secret(self) -> bytes:
+        return self._newer_secret or self._card.secret
+
+    @property
+    def secrets(self) -> Sequence[bytes]:
+        return tuple(dict.fromkeys((self.secret, self._card.secret)))
+
+    def hear_secret(self, peer: Peer, secret: bytes) -> None:
+        """Remember the secret that a member hands to an admitted guest whose invite is older than that secret."""
+        self._newer_secret = secret
 
     def prove(self, role: Role, static_public: bytes) -> bytes:
         signature = self._key.sign(session_message(self.network, role, static_public))

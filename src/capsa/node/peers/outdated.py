@@ -29,9 +29,11 @@ class OutdatedNodes:
         The other node gets this error as the reply to its own hello. It would take a hang-up or a `RefusedError` for a
         sign that it was revoked.
 
-        A node that is no member yet is not checked, because a guest who only asks a question announces no flags.
+        A device that is no member yet is not checked, and neither is a guest.
         """
-        if not peer.admitted or is_supported(hello.features):
+        if not peer.admitted or _is_of_guest(hello):
+            return
+        if is_supported(hello.features):
             self._refused.discard(peer.node)
             return
         problem = f"The capsa of node {peer.node.hex()[:8]} is older than {OLDEST_SUPPORTED_RELEASE}"
@@ -43,3 +45,8 @@ class OutdatedNodes:
     def named(self) -> tuple[NamedNode, ...]:
         """Return the members' nodes that were refused at their last handshake."""
         return name_nodes(self._members, self._refused)
+
+
+def _is_of_guest(hello: Hello) -> bool:
+    """Whether a hello comes from a command that joins the network without a node, and so has no flags and no clock."""
+    return not hello.features and not hello.clock

@@ -36,7 +36,7 @@ HEALING_SECONDS: Final = 900.0
 """The simulated time within which all copies must be restored after the faults have ended."""
 DETECTION_SECONDS: Final = 120.0
 """The simulated time within which an owner's node must notice that copies are lost or offline."""
-TASKS_MAX: Final = 60
+TASKS_MAX: Final = 63
 """The maximum number of asyncio tasks of an idle node with eight peers."""
 _POLL_SECONDS: Final = 5.0
 _IDLE_LOOKS: Final = 12

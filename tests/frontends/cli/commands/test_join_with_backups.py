@@ -61,6 +61,16 @@ def test_backups_from_before_the_join_restore_from_the_friend_and_from_the_disk(
     ann.check_backups()
 
 
+def test_an_invite_from_before_a_change_of_the_network_secret_still_works(ann, ben):
+    invite = ben.invite()
+    ben("rotate")
+
+    assert ann("join", "--yes", stdin=invite).last["admitted"]
+
+    assert ann.network == ben.network
+    assert not ben("status").last["waits_for"]
+
+
 @pytest.mark.safety
 def test_disk_that_stayed_in_a_drawer_restores_and_is_brought_up_to_date(ann, ben):
     before, plug_in = list(ann.backups), ann.unplug(ann.usb)
