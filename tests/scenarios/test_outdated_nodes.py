@@ -38,7 +38,7 @@ async def status_of(grid, name):
 
 
 @pytest.mark.safety
-def test_an_outdated_holder_is_named_keeps_its_blocks_and_counts_again_after_its_upgrade(outdated):
+def test_an_outdated_holder_is_named_keeps_its_blocks_and_counts_again_after_its_upgrade(outdated, caplog):
     async def main(world):
         grid = Grid(world, ["ann", "ben", "cat"], copies=2)
         await grid.gather()
@@ -55,6 +55,7 @@ def test_an_outdated_holder_is_named_keeps_its_blocks_and_counts_again_after_its
             assert ([one.name for one in at_anns.outdated], at_anns.alive, at_anns.gone) == (["ben"], 1, 1)
             assert not at_anns.shut_out and not at_bens.shut_out
         assert at_bens.blocks == blocks
+        assert caplog.text.count("until it is upgraded") == 2, "once at each of the other nodes"
 
         outdated.clear()
         await restart(grid, "ben")

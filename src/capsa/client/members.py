@@ -37,11 +37,6 @@ async def read_roster(link: ControlClient, network: NetworkId) -> Roster:
     return Roster.evaluate(network, await read_statements(link))
 
 
-def roster_of(network: NetworkId, statements: Iterable[bytes]) -> Roster:
-    """Return the members according to some verified statements, as they are stored."""
-    return Roster.evaluate(network, map(decode_signed, statements))
-
-
 async def publish(link: ControlClient, statements: Iterable[Signed]) -> int:
     """Have the local node store membership statements durably; return how many nodes it forwarded them to.
 

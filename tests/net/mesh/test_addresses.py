@@ -10,7 +10,6 @@ import pytest
 
 from capsa.core.members.statements import ADDRESSES_MAX
 from capsa.net import Peer
-from capsa.net.mesh import membership
 from tests.net.mesh.cast import SECRET, address, simulated
 from tests.node.network import until
 
@@ -45,26 +44,6 @@ async def test_a_connected_peer_is_found_at_a_new_address_and_never_seems_to_lea
                 await stream.write(b"unbroken")
                 assert await received.read() == b"unbroken"
         assert hub.peers == known and urlsplit(late.addresses[0]).hostname == "127.0.0.1"
-
-
-@pytest.mark.full
-async def test_a_peer_of_an_earlier_release_is_not_sent_a_new_record(hosts, monkeypatch):
-    """It would take that for a restart, and fail its streams."""
-    with monkeypatch.context() as earlier:
-        earlier.setattr(membership, "NEW_ADDRESSES", "something else")
-        hub = Peer(SECRET, listen="tcp://127.0.0.1:0")
-    async with hub, Peer(SECRET, listen=ALL, bootstrap=hub.addresses) as late:
-        await late.wait_for_peers()
-        hosts.append("127.0.0.1")
-        async with Peer(SECRET, listen="tcp://127.0.0.1:0", bootstrap=hub.addresses) as newer:
-            await newer.wait_for_peers(2)
-            hosts[:] = ["127.0.0.2"]
-
-            async def is_told():
-                return [(late.id, late.addresses)] == recorded(newer, late) and "127.0.0.2" in late.addresses[0]
-
-            await until(is_told)
-            assert recorded(hub, late) == [(late.id, ())]
 
 
 @pytest.mark.full

@@ -50,11 +50,6 @@ class _WorldTask[T](asyncio.Task[T]):
         self.serial = serial
         super().__init__(coro, **options)
 
-    def set_name(self, value: object) -> None:
-        # Python 3.13 calls this with None, which would replace the name that `VirtualLoop.create_task` has chosen.
-        if value is not None:
-            super().set_name(value)
-
     def __hash__(self) -> int:
         return self.serial
 

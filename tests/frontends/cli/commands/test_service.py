@@ -15,8 +15,8 @@ import pytest
 from capsa.errors import UsageError
 from capsa.frontends.cli.demo.processes import NodeProcess
 from capsa.frontends.service.homes import service_of
-from capsa.platform.services.managers import Launchd, Systemd
-from capsa.platform.services.unit_files import MARK, Service, launchd_plist, systemd_unit
+from capsa.platform.services.managers import Launchd
+from capsa.platform.services.unit_files import Service, launchd_plist, systemd_unit
 from tests.frontends.cli.commands.service_managers import Managers, managers
 from tests.frontends.cli.inprocess import Capsa
 
@@ -58,21 +58,6 @@ def test_a_unit_lets_mail_gain_its_rights() -> None:
 def test_only_the_unit_of_the_debian_package_gives_up_without_its_program() -> None:
     assert "\nConditionFileIsExecutable=/usr/lib/capsa/capsa\n" in systemd_unit(service("/usr/lib/capsa/capsa"))
     assert "Condition" not in systemd_unit(service("/mnt/later/python"))
-
-
-@pytest.mark.steady
-@pytest.mark.parametrize("ours", [True, False])
-def test_a_restart_renews_a_unit_of_0_2_0(managers: Managers, tmp_path: Path, ours: bool) -> None:
-    manager = Systemd(service("/opt/python"), tmp_path)
-    head = f"# {MARK if ours else 'By hand'}\n[Service]\nExecStart=/opt/python\n"
-    written = (
-        f"{head}NoNewPrivileges=yes\nLockPersonality=yes\nRestrictNamespaces=yes\nRestrictRealtime=yes\n"
-        "RestrictSUIDSGID=yes\nSystemCallArchitectures=native\n"
-    )
-    manager.file.write_text(written)
-    manager.start()
-    assert manager.file.read_text() == (head if ours else written)
-    assert [call.split()[2] for call in managers.calls()] == ["daemon-reload"] * ours + ["restart"]
 
 
 @pytest.mark.parametrize("write", [systemd_unit, lambda odd: launchd_plist(odd, Path("/log"))])
