@@ -13,6 +13,7 @@ from capsa.core.messages import Hello, Message, Ping
 from capsa.core.wire.envelope import Codec
 from capsa.errors import (
     BusyError,
+    CapsaError,
     LostConnectionError,
     NotMemberError,
     RefusedError,
@@ -460,5 +461,33 @@ def test_a_version_that_is_not_spoken_is_refused_in_a_sentence_on_both_sides() -
                 with pytest.raises(RefusedError, match="one speaks version 1 of the protocol, the other 2"):
                     await dialler.dial(address)
                 assert not today.sessions
+
+    run(main())
+
+
+def test_a_request_that_follows_a_refused_hello_is_not_handled() -> None:
+    handled: list[Message] = []
+
+    def refuse(peer: Peer, hello: Hello) -> None:
+        raise UnreachableError("This peer is too old.")
+
+    async def record(session: Session, message: Message, payload: memoryview) -> Answer:
+        handled.append(message)
+        return await echo(session, message, payload)
+
+    async def ping_in_vain(session: Session) -> None:
+        with pytest.raises(CapsaError):
+            await session.call(Ping(), timeout=5)
+
+    async def main() -> None:
+        network = MemoryNetwork()
+        async with asyncio.TaskGroup() as pings:
+            today = make_pool("a", network, record, check_hello=refuse)
+            older = make_pool("b", network, on_open=lambda session: pings.create_task(ping_in_vain(session)))
+            async with running(today, older):
+                with pytest.raises(UnreachableError, match="too old"):
+                    await today.dial((await older.listen("memory:b")).address)
+                await asyncio.sleep(10)
+                assert not handled and not today.sessions
 
     run(main())
