@@ -96,12 +96,33 @@ def test_a_restore_names_the_outdated_holders_and_does_not_call_their_data_lost(
             outcome = TODAY.run(tmp_path / "ann", *command, "-o", tmp_path / "refused")
             assert outcome.code == Exit.UNREACHABLE
             assert f"The computers Ben and Cleo {NAMED}" in said_by(outcome) and " lost" not in said_by(outcome)
-        assert network.ask("ann", "status")["files"]["safety"] != "lost"
+        files = network.ask("ann", "status")["files"]
+        assert files["safety"] != "lost" and "need an upgrade" in files["sentence"]
+        assert "revoke" not in said_by(TODAY.run(tmp_path / "ann", "doctor"))
 
         network.upgrade("ben")
         until(partial(waits_for, network, "ann", "Cleo"), "Ann to meet Ben")
         network.ask("ann", "restore", "docs", "-o", tmp_path / "back")
         assert (tmp_path / "back/docs/film").read_bytes() == (docs / "film").read_bytes()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("has_backups", [False, True])
+def test_joining_an_outdated_member_changes_nothing_and_the_invite_works_after_the_upgrade(tmp_path, has_backups):
+    ann, ben, old = tmp_path / "ann", tmp_path / "ben", released(BEFORE_PREVIOUS)
+    old.ask(ben, "init", "--name", "Ben", "--copies", "1")
+    if has_backups:
+        TODAY.ask(ann, "init", "--name", "Ann", "--copies", "0")
+        TODAY.ask(ann, "put", make_file(tmp_path / "file", 1, 1000))
+    network_before = has_backups and TODAY.ask(ann, "status")["network"]
+    with old.up(ben) as node:
+        address, invite = node.listen[0], old.ask(ben, "invite")["invite"]
+        refused = TODAY.run(ann, "join", "--yes", stdin=invite)
+    assert refused.code == Exit.REFUSED and "capsa is older than 0.6.0" in said_by(refused)
+    assert TODAY.ask(ann, "status")["network"] == network_before if has_backups else not ann.exists()
+
+    with TODAY.up(ben, listen=address):
+        assert TODAY.ask(ann, "join", "--yes", stdin=invite)["admitted"]
 
 
 @pytest.mark.full

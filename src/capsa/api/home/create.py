@@ -48,7 +48,13 @@ from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
 from capsa.core.text.quantities import join as join_words
 from capsa.core.text.times import show_moment
-from capsa.core.text.upgrades import UPGRADE_HINT, advise_on_outdated, describe_outdated
+from capsa.core.text.upgrades import (
+    JOIN_AFTER_UPGRADE_HINT,
+    OUTDATED_INVITER,
+    UPGRADE_HINT,
+    advise_on_outdated,
+    describe_outdated,
+)
 from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 from capsa.platform.status import is_directory, is_symbolic_link
 from capsa.runtime import Lane
@@ -271,6 +277,8 @@ async def join_network(root: Path, invite: Invite, *, name: str, passphrase: str
             return new.result(home, admitted=False)
         async with connect_home(root) as connection:
             facts = await _seek_admission(connection.link, _ADMISSION_SECONDS, _AFTER_REFUSAL_SECONDS)
+            if not facts.admitted and (await ask_status(connection.link)).outdated:
+                raise RefusedError(OUTDATED_INVITER, JOIN_AFTER_UPGRADE_HINT)
         if facts.refusal and not facts.admitted:
             raise RefusedError("Invite rejected: it was used before, or has been revoked.", "Ask for a new one.")
         return new.result(home, admitted=facts.admitted)

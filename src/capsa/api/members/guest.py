@@ -8,10 +8,13 @@ from typing import Final
 
 from capsa.api.runtime import SystemEntropy
 from capsa.core.members.cards import ContactCard
-from capsa.core.messages import Message, Request
+from capsa.core.members.features import is_supported
+from capsa.core.messages import Hello, Message, Request
 from capsa.core.peers.relays import is_relayed
-from capsa.errors import CapsaError, UnknownKindError
+from capsa.core.text.upgrades import JOIN_AFTER_UPGRADE_HINT, OUTDATED_INVITER
+from capsa.errors import CapsaError, RefusedError, UnknownKindError
 from capsa.net.dialler import race
+from capsa.net.identity import Peer
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
@@ -35,11 +38,20 @@ async def ask_as_guest[R: Message](
 ) -> R | None:
     """Send a request to a network's members as a non-member, and return the first answer from any of the addresses.
 
-    Returns None if all members refuse the request, or do not answer within `seconds`.
+    Returns None if all members refuse the request, or do not answer within `seconds`. Raises `RefusedError` instead if
+    a member was not asked because its capsa is too old: this computer's node could not work with that member.
     """
     if not addresses:
         return None
-    pool = Pool(make_transports(TlsFiles()), guest, _serve_nothing, entropy=SystemEntropy())
+    refusals: list[RefusedError] = []
+
+    def check_release(peer: Peer, hello: Hello) -> None:
+        if not is_supported(hello.features):
+            refusals.append(RefusedError(OUTDATED_INVITER, JOIN_AFTER_UPGRADE_HINT))
+            raise refusals[-1]
+
+    transports = make_transports(TlsFiles())
+    pool = Pool(transports, guest, _serve_nothing, entropy=SystemEntropy(), check_hello=check_release)
 
     async def ask(address: str, lock: asyncio.Lock) -> R:
         session = await pool.dial(address)
@@ -52,9 +64,11 @@ async def ask_as_guest[R: Message](
                 return await race(addresses, ask)
         except (CapsaError, TimeoutError) as error:
             log_suppressed(error, reason="The result says that no member has answered.")
-            return None
         finally:
             running.cancel()
+    if refusals:
+        raise refusals[0]
+    return None
 
 
 async def _serve_nothing(session: Session, message: Message, payload: memoryview) -> Answer:

@@ -79,8 +79,8 @@ class ClaimBlocks(Message, frozen=True, array_like=True):
 class Adopt(Request[Committed], frozen=True, array_like=True):
     """Ask the local node to pin already stored blocks under new claims, and to collect their holders' receipts.
 
-    `part` is the signed list of the claims and their blocks. No block is sent to a node that
-    has it, so each claim gets the existing copies of its file version, whichever device stored that version.
+    `part` is the signed list of the claims and their blocks. No block is sent to a node that has it, so each claim gets
+    the existing copies of its file version, whichever device stored that version.
     """
 
     code = 232

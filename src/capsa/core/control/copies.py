@@ -68,6 +68,8 @@ class Verified(Message, frozen=True, array_like=True):
     """The total bytes of the checked blocks, as far as their sizes are known."""
     away: Away = ()
     """The nodes that should have some of the blocks, but do not answer."""
+    unused: Away = ()
+    """Fields are sent by position, so this one keeps the place of a field that the previous release still sends."""
 
 
 class VerifyBlocks(Request[Verified], frozen=True, array_like=True):

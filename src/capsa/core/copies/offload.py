@@ -84,10 +84,7 @@ class OffloadReply(Message, frozen=True, array_like=True):
 
 
 class TellRoom(Request["RoomReply"], frozen=True, array_like=True):
-    """Ask how much free space the local store has.
-
-    A node that knows this message can also drop local copies (the last of the `OffloadStep`s).
-    """
+    """Ask how much free space the local store has."""
 
     code = 178
     claims: Annotated[tuple[Claim16, ...], Meta(max_length=1024)] = ()

@@ -279,12 +279,13 @@ class _Describer:
 
     def _tell_waiting(self, consequence: str) -> Wording:
         """Say which computers are off and what follows from that, with advice if none of them is expected back."""
-        silent, sentence = self._judgment.nodes, f"{self._tell_silence() or 'No other computer answers.'} {consequence}"
+        sentence = f"{self._tell_silence() or 'No other computer answers.'} {consequence}"
         if self._judgment.safety is Safety.WORKING:
             return Wording(sentence)
-        if self._awaits_upgrade():
+        off, outdated = self._split_silent()
+        if outdated and not off:
             return Wording(sentence, UPGRADE_HINT)
-        silent = tuple(line for line in silent if line.owner not in self._facts.irrevocable)
+        silent = tuple(line for line in off if line.owner not in self._facts.irrevocable)
         if not silent and self._judgment.nodes:
             return Wording(sentence, "Have the computers switched on.")
         if not (own := [line for line in silent if line.owner == self._facts.owner][:_NAMED_MAX]):
@@ -321,8 +322,22 @@ class _Describer:
         return {**self._facts.owner_names, **{one.owner: one.name for one in self._facts.status.holders}}
 
     def _tell_silence(self) -> str:
+        """Say whose computers are off, and whose are refused for their old capsa; nothing if there are none."""
+        off, outdated = self._split_silent()
+        if not outdated:
+            return self._tell_off(off)
+        needs = "needs" if len(outdated) == 1 else "need"
+        return f"{self._tell_off(off)} {self._name_computers(outdated)} {needs} an upgrade.".strip()
+
+    def _split_silent(self) -> tuple[list[PeerLine], list[PeerLine]]:
+        """Return the silent computers that are off or lost, and those that are refused for their old capsa."""
+        outdated = {one.node for one in self._facts.status.outdated}
+        silent = self._judgment.nodes
+        return [one for one in silent if one.node not in outdated], [one for one in silent if one.node in outdated]
+
+    def _tell_off(self, silent: Sequence[PeerLine]) -> str:
         """Say whose computers are off, and since or until when; nothing if there are none."""
-        silent, now = self._judgment.nodes, self._now
+        now = self._now
         if not silent:
             return ""
         computers = self._name_computers(silent)
@@ -331,16 +346,10 @@ class _Describer:
             return (
                 f"{computers} {'is away' if len(silent) == 1 else 'are away, the first'} until {tell_date(back, now)}."
             )
-        seen = [line.seen_seconds_ago for line in silent if line.seen_seconds_ago >= 0]
-        if not seen or self._awaits_upgrade():
+        if not (seen := [line.seen_seconds_ago for line in silent if line.seen_seconds_ago >= 0]):
             return f"{computers} {'does' if len(silent) == 1 else 'do'} not answer."
         since = tell_since(now, now - timedelta(seconds=min(seen)))
         return f"{computers} {'has' if len(silent) == 1 else 'have'} been off since {since}."
-
-    def _awaits_upgrade(self) -> bool:
-        """Whether one of the silent computers is refused for its old capsa, and so is neither off nor lost."""
-        outdated = {one.node for one in self._facts.status.outdated}
-        return any(line.node in outdated for line in self._judgment.nodes)
 
     def _name_computers(self, nodes: Sequence[PeerLine]) -> str:
         """Return `Ben's computer and your computer laptop`, for the beginning of a sentence."""

@@ -215,10 +215,10 @@ class SecretChanged(Message, frozen=True, array_like=True):
     secret: Id
     taken: Count
     """The number of other nodes that have just accepted the secret."""
+    # The remaining fields are unused, but a command of the previous release requires them.
     outdated: Annotated[tuple[NamedNode, ...], Meta(max_length=LIST_MAX)] = ()
     number: Count = 0
     final: bool = False
-    """The last three fields are unused, but a command of the previous release requires them."""
 
     def __repr__(self) -> str:
         return f"SecretChanged(taken={self.taken})"

@@ -12,6 +12,8 @@ from capsa.core.text.quantities import join
 _NAMED_MAX: Final = 8
 
 UPGRADE_HINT: Final = "Have capsa upgraded and restarted there, which keeps all stored data."
+OUTDATED_INVITER: Final = f"You cannot join yet, because the member's capsa is older than {OLDEST_SUPPORTED_RELEASE}."
+JOIN_AFTER_UPGRADE_HINT: Final = f"{UPGRADE_HINT} Then join again with the same invite."
 
 
 def describe_outdated(nodes: Sequence[NamedNode]) -> str:

@@ -74,8 +74,8 @@ async def list_parts(
 ) -> AsyncIterator[bytes]:
     """Yield the digests of a node's claim parts in ascending order, starting after the digest `after`.
 
-    `owner` asks the node to list only that owner's parts. Raises `ProtocolError` if the listing is
-    out of order, since it might then never end.
+    `owner` asks the node to list only that owner's parts. Raises `ProtocolError` if the listing is out of order,
+    since it might then never end.
     """
     while True:
         reply = await session.call(Inventory(after, owner), timeout=timeout)

@@ -18,7 +18,7 @@ Begin with `plans`. `simulation` executes a plan, using `files`, `backups`, `upk
 - `restores`: if the status is green, that also holds on a new computer after the loss of this one. `health_checks`
   checks every other green status against the disks.
 - `final_checks`: once the faults have ended, one backup and repair make the status green, or they name what is lost.
-- `final_checks`: where a backup and a repair are not enough, the remedies that the status recommends make it green.
+  Where a backup and a repair are not enough, the remedies that the status recommends make it green.
 - `clearance`: after everything is removed and the bins have expired, the holders are nearly empty.
 
 For the other invariants, the `oracle` reads all disks directly:
@@ -26,8 +26,7 @@ For the other invariants, the `oracle` reads all disks directly:
 - `files`: every computer in use can store files, and can read a fully replicated file while its holders answer.
 - `model`: before each loss, only removed data is missing. After it, a file survives as long as one copy remains.
 - `backups`: keep rules forget neither the latest backup, nor the last snapshot that has copies.
-- `backups`: a mirror removes exactly the deleted files, also on a replacement computer. Scheduled backups are
-  recovered.
+  A mirror removes exactly the deleted files, also on a replacement computer. Scheduled backups are recovered.
 - `health_checks`, after each action: green means that other computers alone have every file.
 - `faults`: a revocation reports which files it loses.
 - `moves`: an owner who goes on alone (`network_change`) keeps all files and snapshots without any friend's disk. The
