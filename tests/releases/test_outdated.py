@@ -81,6 +81,8 @@ def test_a_recovery_names_the_outdated_holders_and_succeeds_after_the_upgrade_of
         network.capsas["new"] = TODAY
         recover = ("recover", network.ask("cleo", "card")["card"], *recover[2:])
         assert "The computer Ben counts as offline" in " ".join(network.ask("new", *recover)["warnings"])
+        [ann] = [one for one in network.ask("new", "members")["members"] if one["name"] == "Ann"]
+        assert len(ann["devices"]) == 2, "the lost computer and the new one, but not the first attempt"
         assert same(network, "new", "ann.bin", tmp_path / "ann.bin")
 
 
@@ -99,6 +101,8 @@ def test_a_restore_names_the_outdated_holders_and_does_not_call_their_data_lost(
         files = network.ask("ann", "status")["files"]
         assert files["safety"] != "lost" and "need an upgrade" in files["sentence"]
         assert "revoke" not in said_by(TODAY.run(tmp_path / "ann", "doctor"))
+        for command in ("drill", "verify", "repair"):
+            assert NAMED in TODAY.run(tmp_path / "ann", command).stderr
 
         network.upgrade("ben")
         until(partial(waits_for, network, "ann", "Cleo"), "Ann to meet Ben")

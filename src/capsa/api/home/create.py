@@ -35,7 +35,9 @@ from capsa.client.link import ControlClient
 from capsa.client.needs.count import count_files
 from capsa.client.needs.missing import Missing, MissingSearch, find_missing
 from capsa.client.shared_keys import read_shared_keys
+from capsa.core.control.adjustments import DialContacts
 from capsa.core.control.commands import Greet, Greeted
+from capsa.core.control.status import ContactLine
 from capsa.core.health.lost_catalogs import check_lost_catalogs
 from capsa.core.ids import NetworkId, OwnerId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
@@ -350,7 +352,8 @@ async def recovering(
     words. With `on_outage`, members that fall silent meanwhile are awaited, and it gets their names.
 
     Raises `UnreachableError` if no member answers and no source is given, and `RefusedError` if the members that answer
-    do not know the owner. In both cases, a newly created data directory is removed.
+    do not know the owner. In both cases, a newly created data directory is removed, unless a member was refused because
+    its capsa is too old.
     """
     new, before = _NewIdentity.make(name, passphrase, entropy=entropy), _list_entries(root)
     fresh = not is_home_of(root, new.owner, card)
@@ -370,6 +373,9 @@ async def recovering(
         async with connect_home(root, unlock=unlock) as connection:
             connection.link.outages.on_wait = on_outage
             report = SourceReport() if source is None else await source.read_into(connection)
+            if not fresh and not connection.facts.admitted:
+                contacts = tuple(ContactLine(one.node, one.owner, one.addresses) for one in card.members)
+                await connection.link.ask(DialContacts(contacts))
             facts = await _seek_admission(connection.link, _MEMBERSHIP_SECONDS, _MEMBERSHIP_AFTER_REFUSAL_SECONDS)
             if facts.refusal and not facts.admitted:
                 raise RefusedError(
@@ -381,6 +387,8 @@ async def recovering(
             outdated = (await ask_status(connection.link)).outdated
             if recovered is None or not (recovered.answered or source):
                 if outdated:
+                    # These members have learnt of this computer, and would wait for it for ever if it were removed.
+                    met = True
                     raise UnreachableError(describe_outdated(outdated), f"{UPGRADE_HINT} Then recover again.")
                 raise UnreachableError(
                     "No member of the network answers at the addresses on this card.",

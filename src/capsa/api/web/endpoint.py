@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
+from capsa.advice import advise
 from capsa.api.home.addresses import HTTP_PORT, HttpAddress
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.running_node import START_SECONDS, has_node
@@ -162,7 +163,9 @@ def ask_login(url: str, token: str, tls: ssl.SSLContext | None, local_secret: st
         with opener.open(request, timeout=START_SECONDS) as answer:
             return url + str(json.loads(answer.read())["path"])
     except (OSError, HTTPException, ValueError, KeyError) as error:
-        raise UnreachableError(f"The node does not answer at {url}: {error}.", "Restart it, then try again.") from None
+        raise UnreachableError(
+            f"The node does not answer at {url}: {error}.", advise("Run `capsa restart`, and try again.")
+        ) from None
 
 
 def is_link_used(link: str, tls: ssl.SSLContext | None) -> bool:

@@ -551,4 +551,7 @@ def _rules_within(rules: Rules, descriptor: int, path: str, within: str) -> Rule
         if isinstance(failure, NotFoundError):
             failure = RefusedError(failure.message, "If it is a broken link, repair or remove it.")
         raise failure from error
-    return rules.within(within, content, where)
+    try:
+        return rules.within(within, content, where)
+    except UsageError as error:
+        raise UsageError(f"{error.message} All files in its folder are skipped.", error.advice) from None

@@ -94,6 +94,8 @@ class Greeted(Message, frozen=True, array_like=True):
 
     Data that was stored with such a number counts as fully replicated once it has the current default.
     """
+    outdated: NamedNodes = ()
+    """The nodes that are refused until their capsa is upgraded."""
 
     @property
     def copy_rule(self) -> CopyRule:

@@ -11,6 +11,7 @@ from typing import Final
 
 from capsa.api.home.connection import SETTLE_SECONDS, CommandContext, connect_home
 from capsa.api.publications.renewal import renewing
+from capsa.core.text.upgrades import advise_on_outdated
 from capsa.errors import HomeInUseError
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.keys.passphrases import CommandUnlocker
@@ -47,6 +48,9 @@ async def connect_command(
             from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT
 
             remark(f"capsa: {SHUT_OUT} {RESCUE}")
+        # Other messages call these computers offline, and advise to wait for them.
+        if members and context.facts.outdated and options.command != "status":
+            remark(safe_line(f"capsa: {advise_on_outdated(context.facts.outdated)}"))
         # `run_reporting_gaps` uses the record of unreadable catalogs to choose the exit status.
         options.gaps = context.link.gaps
         async with renewing(context):

@@ -197,6 +197,7 @@ class CommandHandlers(Component):
             version=self._config.version,
             large=True,
             shut_out=self._peers.members.admitted and self._peers.pool.is_shut_out,
+            outdated=self._peers.outdated.named(),
         ), ()
 
     async def _end(self, session: Session, message: c.End, payload: memoryview) -> Answer:

@@ -175,7 +175,7 @@ async def test_resume_restores_the_last_complete_backup_and_keeps_the_files_of_a
     async with new.client() as client:
         assert await keys(client) == ["letter", "new", "plan"]
         assert await client.read("documents/letter") == b"Monday"
-        assert [await client.read(f"documents/{name}", at="interrupted") for name in ("letter", "new")] == [
+        assert [await client.read(f"documents/{name}", at="outside-backup") for name in ("letter", "new")] == [
             b"Tuesday"
         ] * 2
 
@@ -255,7 +255,7 @@ async def test_nothing_of_an_interrupted_run_over_a_watched_folder_is_restored(h
     async with new.client() as client:
         assert "documents/database" in (await client.restore_backup("documents")).notes[-1]
         await client.resume_backup("documents")
-        assert await client.read("documents/database", at="interrupted") == b"interrupted"
+        assert await client.read("documents/database", at="outside-backup") == b"interrupted"
     assert tree(new.documents) == tree(laptop.user / "out/documents") == finished
 
 
@@ -374,7 +374,7 @@ async def test_a_version_that_can_be_fetched_is_not_removed_although_no_holder_h
     async with new.client() as client:
         await client.restore_backup("documents")
         await client.resume_backup("documents")
-        assert await client.read("documents/letter", at="interrupted") == b"Tuesday"
+        assert await client.read("documents/letter", at="outside-backup") == b"Tuesday"
 
 
 async def test_files_that_failed_on_another_computer_are_named_beside_this_computers_own(house, monkeypatch):
@@ -491,7 +491,7 @@ async def test_a_restored_file_that_is_deleted_before_the_first_backup_goes_with
     assert not (await new.night()).kept_back
     async with new.client() as client:
         assert await keys(client) == ["letter"]
-        assert await client.read("documents/draft", at="interrupted") == b"Tuesday"
+        assert await client.read("documents/draft", at="outside-backup") == b"Tuesday"
 
 
 async def test_a_snapshot_whose_files_were_still_being_copied_is_not_the_last_whole_one(house):

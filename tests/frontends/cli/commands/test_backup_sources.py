@@ -87,7 +87,7 @@ def test_an_ignore_file_that_cannot_be_decoded_fails_the_backup_and_keeps_the_st
     ann.backup()
     Path(folder, ".capsaignore").write_bytes(content)
     done = ann.backup("--keep-last", "1", code=1)
-    assert ".capsaignore is not UTF-8 text" in done["failure"]
+    assert ".capsaignore is not UTF-8 text. All files in its folder are skipped." in done["failure"]
     assert ann.keys("--at", done["snapshot"]["id"]) == ALL
 
 

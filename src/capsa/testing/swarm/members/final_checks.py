@@ -19,7 +19,7 @@ from capsa.testing.world.members import PEER_PORT
 AGREEING_SECONDS: Final = 180.0
 """The simulated time within which all members must connect and agree on the membership."""
 REPAIR_SECONDS: Final = 900.0
-TASKS_MAX: Final = 60
+TASKS_MAX: Final = 63
 """The maximum number of asyncio tasks of an idle node with nine peers."""
 _TRYING_SECONDS: Final = 15.0
 _SIZE: Final = 5_000
