@@ -46,7 +46,12 @@ async def gathered(world, names="ann ben cat", *, copies=1, laptop=False):
         grid.add(grid.new_device("laptop", of="ann", via="ben"))
     for name in grid.members:
         grid.change(name, timing=replace(TIMING, collect=60.0, mend=10.0))
-    await grid.gather()
+    grid.start(*names.split())
+    await grid.wait_connected(*names.split())
+    if laptop:
+        # It recovers through Ben, who must have been admitted by then.
+        grid.start("laptop")
+        await grid.wait_connected()
     return grid
 
 

@@ -16,7 +16,7 @@ from capsa.core.catalog.folds import NOT_MERGEABLE, MergeProgress
 from capsa.core.catalog.pages import Steps
 from capsa.core.control import commands as c
 from capsa.core.ids import NodeId
-from capsa.core.messages import Message
+from capsa.core.messages import Message, Request
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError
 from capsa.net.session import Session
 from tests.core.catalog.samples import later, version
@@ -29,7 +29,7 @@ def published(client: Client, monkeypatch: pytest.MonkeyPatch) -> list[c.Publish
     """What the home's node is told of heads from now on."""
     ask_on, told = client.link.ask_on, list[c.PublishHead]()
 
-    async def ask_and_note[M: Message](session: Session, message: Message, answer: type[M]) -> M:
+    async def ask_and_note[M: Message](session: Session, message: Request[M]) -> M:
         if isinstance(message, c.PublishHead):
             told.append(message)
         return await ask_on(session, message)

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from capsa.core.control import commands as c
 from capsa.core.ids import Buffer
-from capsa.core.messages import Message
+from capsa.core.messages import Message, Request
 from capsa.net.session import Session
 from tests.node.network import live, noise, write
 
@@ -27,7 +27,7 @@ async def test_a_head_is_complete_only_if_the_one_it_builds_on_was(
         published: list[c.PublishHead] = []
 
         async def call_where_pages_are_short[M: Message](
-            message: Message, answer: type[M], payload: Sequence[Buffer] = ()
+            message: Request[M], payload: Sequence[Buffer] = ()
         ) -> tuple[M, memoryview, Session]:
             told, data, session = await call(message, payload)
             if isinstance(told, c.HeadLockTaken):
@@ -35,7 +35,7 @@ async def test_a_head_is_complete_only_if_the_one_it_builds_on_was(
                 told = told if base_complete else replace(told, complete=b"")
             return told, data, session
 
-        async def ask_and_note[M: Message](session: Session, message: Message, answer: type[M]) -> M:
+        async def ask_and_note[M: Message](session: Session, message: Request[M]) -> M:
             if isinstance(message, c.PublishHead):
                 published.append(message)
             return await ask_on(session, message)

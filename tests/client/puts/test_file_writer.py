@@ -15,7 +15,7 @@ from capsa.client.scan.sources import StreamSource
 from capsa.core.claims import ClaimItem, ReleaseNote, make_part, make_release
 from capsa.core.control.commands import Commit, EndClaims, ScheduleRelease, StoreBlocks
 from capsa.core.ids import BlockId, Buffer, ClaimId, NetworkId, block_id
-from capsa.core.messages import GetReleases, Message
+from capsa.core.messages import GetReleases, Message, Request
 from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError
 from tests.node.liar import lying
@@ -152,7 +152,7 @@ async def test_an_old_claim_stays_until_the_new_one_has_as_many_copies(tmp_path:
     source = write(tmp_path / "film.bin", noise(20_000))
     asked: list[Message] = []
 
-    async def ask[M: Message](message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
+    async def ask[M: Message](message: Request[M], payload: Sequence[Buffer] = ()) -> M:
         asked.append(message)
         return (await link.call(message, payload))[0]
 

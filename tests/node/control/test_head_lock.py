@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsa.core.control import commands as c
-from capsa.core.messages import Message
+from capsa.core.messages import Message, Request
 from capsa.errors import RefusedError
 from capsa.net.session import Session
 from tests.node.network import Client, live, noise, write
@@ -29,7 +29,7 @@ async def test_a_head_whose_lock_has_passed_on_is_made_anew(tmp_path: Path, monk
     ):
         ask_on, broken = first.link.ask_on, False
 
-        async def ask_on_a_line_that_breaks[M: Message](session: Session, message: Message, answer: type[M]) -> M:
+        async def ask_on_a_line_that_breaks[M: Message](session: Session, message: Request[M]) -> M:
             nonlocal broken
             if isinstance(message, c.PublishHead) and not broken:
                 broken = True
