@@ -37,6 +37,7 @@ class FaultInjector:
         self.leaving = set[str]()
         """Friends who began to leave."""
         self.evicting = set[str]()
+        self._leaving_at_once = set[str]()
         self._overlooked = False
         """Whether a revocation may have excluded a member by accident, as the revoking computer did not know it.
 
@@ -171,6 +172,8 @@ class FaultInjector:
             return [one.left async for one in leave(connection, now=at_once)][-1]
 
         self.leaving.add(home)
+        if at_once:
+            self._leaving_at_once.add(home)
         if await cluster.command(how, work) is not True:
             return False
         self.leaving.discard(home)
@@ -229,13 +232,16 @@ class FaultInjector:
         async def checked(connection: CommandContext) -> bool:
             begun, before = now(), health_checks.listed(home)
             answered = all(cluster.answers(one, since=begun - GOSSIP_SECONDS) for one in (home, other))
+            counted = [one for one in cluster.friends if one != other and not cluster.knows_revoked(home, one)]
             with self._model.losing(other):
                 cluster.revoked.add(other)
             without = cluster.data_view(cluster.members)
             self._overlooked |= bool(cluster.unheard_of(home))
             loss = (await work(connection)).loss
+            # The command cannot foresee that a holder leaves with `--now` while it runs.
+            departed = [cluster.data_of(one) for one in counted if one in self._leaving_at_once]
             left = cluster.oracle.data_view(
-                [cluster.data_of(home), *health_checks.others(home), *health_checks.unnoticed(home, begun)]
+                [cluster.data_of(home), *health_checks.others(home), *health_checks.unnoticed(home, begun), *departed]
             )
             files = [one for one in health_checks.listed(home).files if one in before.files and before.has(one)]
             lost = [one.key for one in files if not left.has(one)]
