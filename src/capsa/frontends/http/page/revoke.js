@@ -110,12 +110,10 @@ async function open({ id, title, go, lines, end, stolen = false, invitees }, tel
 }
 
 // What whoever has the computer can still do, and what helps against that.
-function advise(name, leads, { told, secret, loss }) {
-  const old = secret?.outdated.map((one) => one.name) ?? [];
+function advise(name, leads, { told, loss }) {
   const dialog = openDialog("It is revoked",
     h("p", {}, `“${name}” can no longer connect to anybody here.`, !told && ` ${ALONE}`),
     ...lossLines(loss).map((line) => h("p", { class: "bad" }, line)),
-    old.length > 0 && h("p", {}, `Update capsa on the computers of ${list(old)}, then finish the change of the network's secret: `, h("code", {}, "capsa help rotate"), " says how. Until then, they are less well protected."),
     h("h3", {}, "Whoever has it may still"),
     h("ul", { class: "effects" },
       h("li", {}, h("strong", {}, "Read what is on its disk"), ", unless that is encrypted and was locked."),
