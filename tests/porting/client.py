@@ -227,7 +227,7 @@ class Session:
         self.plain = b""  # received, and not yet read as frames
         self.large, self.total = b"", 0  # of a message that comes in several frames, and its length
         self.requests = 0
-        self.call(HELLO, [1, time.time(), os.urandom(16), [], ""])
+        self.call(HELLO, [1, 0.0, os.urandom(16), [], ""])  # no clock and no features: a guest, and no node
 
     def __enter__(self) -> Self:
         return self

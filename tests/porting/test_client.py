@@ -23,7 +23,6 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
     """Return Ann's node, whose only member she is."""
     home = tmp_path_factory.mktemp("porting") / "ann"
     run_well(home, "init", "--name", "Ann", "--no-passphrase")
-    (home / "capsa.toml").write_text('packs = "yes"\n')  # the client joins, and says no features
     with NodeProcess.started(home, "--listen", "tcp://127.0.0.1:0") as node:
         yield node
 
