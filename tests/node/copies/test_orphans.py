@@ -5,13 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
-from capsa.core.claims import ClaimPart, make_receipt, make_release
+from capsa.core.claims import make_release
 from capsa.core.ids import BlockId
-from capsa.core.messages import Claim, Claimed, Have, Held, Message, Pong, Put, PutDone, Release
-from capsa.net.rpc import Answer
-from capsa.net.session import Session
+from capsa.core.messages import Release
 from capsa.node.settings import Timing
 from tests.node.liar import Liar, lying
 from tests.node.network import FAST, Network, live, noise, until, write
@@ -86,45 +83,3 @@ async def test_what_was_removed_is_not_copied_again(tmp_path: Path) -> None:
 
             await until(ended)
             assert not await eye.proven("bob", blocks) and not await eye.proven("cid", blocks)
-
-
-@pytest.mark.full
-async def test_an_outdated_node_that_keeps_nothing_is_not_sent_it_again_and_again(tmp_path: Path) -> None:
-    """It may know that the file was removed, and cannot say so."""
-    source = write(tmp_path / "film.bin", noise(30_000))
-    often = replace(QUICK, confirm=0.1)
-    async with live(tmp_path, "", copies=1) as network:
-        for name in ("ann", "bob"):
-            await network.up(name, timing=often)
-        await network.acquainted("ann", "bob")
-        async with network.client("ann") as ann:
-            await ann.put(source, "film.bin")
-        eve_config, puts = network.config("eve"), 0
-
-        def forget(session: Session, message: Message, payload: memoryview) -> Answer:
-            nonlocal puts
-            match message:
-                case Put():
-                    puts += 1
-                    return PutDone(), ()
-                case Claim():
-                    part = ClaimPart.parse(message.part, eve_config.network)
-                    receipt = make_receipt(eve_config.device, eve_config.network, part.digest, [], message.nonce)
-                    return Claimed(receipt, message.indexes), ()
-                case Have():
-                    return Held((b"",) * len(message.ids)), ()
-                case _:
-                    return Pong(), ()
-
-        async with lying(network, "eve", forget) as eve:
-            await network.down("ann")
-
-            async def was_sent_some() -> bool:
-                return puts > 0
-
-            async def was_asked_often() -> bool:
-                return sum(isinstance(message, Have) for message in eve.asked) > 60
-
-            await until(was_sent_some)
-            await until(was_asked_often)
-            assert puts <= 3

@@ -20,7 +20,6 @@ from capsa.core.messages import (
     Have,
     HaveWhole,
     Held,
-    HeldWhole,
     Inventory,
     Missed,
     Parts,
@@ -124,8 +123,8 @@ async def test_a_holder_that_is_asked_for_a_pack_many_times_reads_it_once(tmp_pa
         async with network.client("ann") as ann:
             await commit(ann, part_on(network, "ann", [PACK], range(2), 0), PACK)
         asked = (ID, bytes(32)) * 500
-        for message, answer in (Have, Held), (HaveWhole, HeldWhole):
-            proofs = (await eye.ask("ann", message(asked, NONCE), answer)).proofs
+        for message in (Have, HaveWhole):
+            proofs = (await eye.ask("ann", message(asked, NONCE))).proofs
             assert [bool(proof) for proof in proofs] == [True, False] * 500
         assert (calls["get"], calls["sample"]) == (1, 1)
 

@@ -17,7 +17,6 @@ from capsa.core.members.secrets import (
     ChangeSecret,
     GetSecrets,
     SecretChange,
-    SecretChanged,
     change_secret,
     commit,
 )
@@ -29,21 +28,10 @@ from capsa.node.state.tables import State
 from capsa.stores.disk import SystemDisk
 from tests.node.liar import lying
 from tests.node.members.rotating import all_have, change, newest
-from tests.node.network import PATIENCE_SECONDS, Network, live, secret_of, until
+from tests.node.network import live, secret_of, until
 from tests.node.stubs import members_of, stub_context
 
 FIRST = secret_of("network")
-
-
-async def finish(network: Network, name: str) -> SecretChanged:
-    """End the time of older secrets, as `capsa rotate --finish` does."""
-    home = network.home(name)
-    async with network.client(name) as client:
-        reply = await client.link.ask(ChangeSecret())
-        commitment = commit(home.network, reply.secret)
-        said = SecretChange(reply.number, commitment, commitment, int(time.time()), final=True)
-        signed = change_secret(network.owner(name).signing, home.network, said)
-        return await client.link.ask(ChangeSecret(encode_signed(signed)))
 
 
 @pytest.mark.gate
@@ -114,38 +102,6 @@ async def test_two_changes_at_once_leave_one_newest_secret(tmp_path: Path) -> No
 
 
 @pytest.mark.gate
-async def test_a_node_of_an_older_version_takes_part_until_that_is_finished(tmp_path: Path) -> None:
-    async with live(tmp_path, "ann ben") as network, lying(network, "eve") as eve:  # she names no features
-        reply = await change(network, "ann", "second")
-        assert (reply.taken, [one.name for one in reply.outdated]) == (1, ["eve"])
-
-        # They find her with the old secret, and she them: in turn, since of two dials at once one session ends.
-        for session in list(eve.pool.sessions.values()):
-            session.abort()
-            await session.wait_closed()
-
-        async def found_by_ben() -> bool:
-            session = eve.pool.sessions.get(network.node("ben"))
-            if session is not None and session.dialled:  # her first dial, which his had overtaken
-                session.abort()
-            return session is not None and not session.closed
-
-        await until(found_by_ben)
-        session = await eve.pool.dial(network.address("ben"), expect=network.node("ben"))
-        assert (await session.call(Ping(), timeout=PATIENCE_SECONDS)).body == Pong()
-
-        assert [one.name for one in (await finish(network, "ann")).outdated] == ["eve"]
-
-        async def alone() -> bool:
-            return not eve.pool.sessions
-
-        await until(alone)
-        for name in ("ann", "ben"):
-            with pytest.raises(CapsaError):
-                await eve.ask(name, Ping())
-
-
-@pytest.mark.gate
 async def test_a_revoked_device_gets_no_session_and_no_secret_with_all_that_it_knows(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network:
         home = network.home("eve")
@@ -205,6 +161,6 @@ async def test_a_change_that_was_killed_midway_is_whole_or_absent(tmp_path: Path
         await network.acquainted("ann", "ben")
         async with network.client("ann") as client:
             assert await newest(client) == FIRST
-        assert (await change(network, "ann", "second")).number == 1
+        assert (await change(network, "ann", "second")).taken == 1
         await all_have(network, "second", "ann", "ben")
         assert home.secret() == FIRST  # the file stays what it is

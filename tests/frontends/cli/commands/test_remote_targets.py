@@ -12,9 +12,7 @@ from msgspec.structs import replace
 
 import capsa
 from capsa.api.home import target_places
-from capsa.core.encoding import encode
 from capsa.core.target_kinds import RCLONE_KIND
-from capsa.core.targets.record import TargetsRecord
 from capsa.frontends.cli.exits import Exit
 from capsa.stores.bucket.base import BucketRefusedError
 from capsa.stores.targets.directory import AbsentError, DirectoryBucket, OutOfReachError, RemoteAbsentError
@@ -223,13 +221,3 @@ def test_a_support_bundle_names_no_server_or_account(ann, server):
     with zipfile.ZipFile(bundle) as archive:
         text = b"".join(map(archive.read, archive.namelist()))
     assert b"zelda" not in text and b"quokka" not in text
-
-
-def test_a_list_of_targets_from_an_older_command_line_is_stored_again_once(ann, server, monkeypatch):
-    written, encode_today = [], TargetsRecord.encode
-    monkeypatch.setattr(TargetsRecord, "encode", encode)
-    ann.backup("--to", NAS)
-    monkeypatch.setattr(TargetsRecord, "encode", lambda record: written.append(record) or encode_today(record))
-    for _ in range(2):
-        ann.backup()
-        assert len(written) == 1
