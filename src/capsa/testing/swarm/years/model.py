@@ -300,15 +300,18 @@ class Model:
     def _excuse_lost_removals(self, data_view: DataView, known: list[NodeData]) -> None:
         """Let the checks accept that a deleted file reappears, if the record of its deletion was lost.
 
-        This applies to files whose blocks the backup drive can supply.
+        This applies to files whose blocks the backup drive can supply, and to those of which only the drive may know.
 
         Only the members' catalogs count: an old one on the drive must not undo a removal that they still have.
         """
-        with_drive = self._cluster.oracle.data_view([*known, NodeData(self._on_drive())])
+        on_drive = self._on_drive()
+        with_drive = self._cluster.oracle.data_view([*known, NodeData(on_drive)])
         for path in self.ledger.paths:
-            listed = {self.contents[one.digest] for one in data_view.view(path).versions if with_drive.has(one)}
+            view = data_view.view(path)
+            listed = {self.contents[one.digest] for one in view.versions if with_drive.has(one)}
+            is_forgotten = bool(on_drive) and not (view.versions or view.removed)
             for put in self.ledger.puts(path):
-                if put.status is PutStatus.REMOVED and put.content in listed:
+                if put.status is PutStatus.REMOVED and (put.content in listed or is_forgotten):
                     put.status = PutStatus.OPEN
 
     def _excuse_former_members(self, data_view: DataView) -> None:
