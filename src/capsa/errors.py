@@ -130,7 +130,10 @@ class PartialResultError(IncompleteError):
 
 
 class NoQuorumError(UnreachableError):
-    """A majority of the owner's hosts is required, and does not answer. A failed write may still take effect."""
+    """A majority of the owner's hosts is required, and does not answer.
+
+    A failed write may still take effect, but only before the next change that succeeds.
+    """
 
     kind = "no_quorum"
 
@@ -220,6 +223,12 @@ class BusyError(CapsaError):
 
     kind = "busy"
     retryable = True
+
+
+class OutbidError(BusyError):
+    """Another server has committed first, so this commit was not made, and must be decided again."""
+
+    kind = "outbid"
 
 
 def _tree(root: type[CapsaError]) -> dict[str, type[CapsaError]]:

@@ -17,9 +17,10 @@ from capsa.client.scan.jobs import PutOptions
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.core.members.statements import revoke as revoke_statement
+from capsa.core.quorum.requirement import Consistency
 from capsa.core.signatures import decode_signed
 from capsa.errors import IncompleteError, NoQuorumError, RefusedError
-from capsa.node.gossip.quorum import Quorum
+from capsa.node.quorum.rounds import Rounds
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import simulate
@@ -33,7 +34,7 @@ def with_quorum(tmp_path):
         async def main(world):
             servers = Servers(world, [f"n{number + 1}" for number in range(nodes)], copies, tmp_path)
             for home in servers.homes:
-                servers.grid.change(home, needs_quorum=is_required)
+                servers.grid.change(home, is_server=is_required)
             await servers.gather()
             await servers.settle()
             await story(servers, servers.grid)
@@ -93,7 +94,7 @@ def test_a_deletion_that_failed_never_returns_once_a_read_has_seen_it(with_quoru
         await grid.put("n1", {"doomed": b"doomed"})
         await servers.catch_up()
         with monkeypatch.context() as patch:
-            patch.setattr(Quorum, "publish", reach_nobody)
+            patch.setattr(Rounds, "publish", reach_nobody)
             with pytest.raises(NoQuorumError):
                 await delete(servers, "n1", "doomed")
         # Gossip is too slow to help: only the rounds of the next request carry the deletion.
@@ -111,7 +112,7 @@ def test_a_deletion_that_failed_never_returns_once_a_read_has_seen_it(with_quoru
 
 @pytest.mark.safety
 def test_a_write_that_failed_after_its_commit_keeps_its_content(with_quorum, monkeypatch):
-    publish = Quorum.publish
+    publish = Rounds.publish
 
     async def story(servers, grid):
         async def reach_nobody(self, head, **options):
@@ -119,7 +120,7 @@ def test_a_write_that_failed_after_its_commit_keeps_its_content(with_quorum, mon
             return await publish(self, head, **options)
 
         with monkeypatch.context() as patch:
-            patch.setattr(Quorum, "publish", reach_nobody)
+            patch.setattr(Rounds, "publish", reach_nobody)
             outcome = await grid.attempt("n1", lambda client: client.put({"late": b"content"}))
         assert isinstance(outcome, NoQuorumError)
         servers.split()
@@ -248,7 +249,7 @@ def test_without_the_setting_a_lone_host_has_its_files_again(with_quorum):
         await grid.put("n1", {"a": b"content"})
         for home in servers.homes:
             await servers.stop(home)
-        grid.change("n3", needs_quorum=False)
+        grid.change("n3", consistency=Consistency.EVENTUAL)
         servers.start("n3")
         assert await grid.get_path("n3", "a") == b"content"
 
@@ -259,7 +260,7 @@ def test_without_the_setting_a_lone_host_has_its_files_again(with_quorum):
 def test_all_hosts_warn_of_a_host_without_the_setting(with_quorum):
     async def story(servers, grid):
         await servers.stop("n3")
-        grid.change("n3", needs_quorum=False)
+        grid.change("n3", consistency=Consistency.EVENTUAL)
         servers.start("n3")
         await servers.settle()
         for home in servers.homes:
@@ -275,6 +276,8 @@ def test_the_first_quorum_waits_for_a_host_that_may_have_earlier_writes(with_quo
         servers.split("n3")
         await servers.settle()
         await grid.put("n3", {"a": b"only here"})
+        for home in servers.homes:
+            grid.change(home, consistency=Consistency.QUORUM)
         await servers.require_quorum()
         with pytest.raises(NoQuorumError, match="all hosts must answer once"):
             await listed(servers, "n1")

@@ -23,6 +23,7 @@ from capsa.core.control.status import DescribeStanding
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import OwnerKeys
 from capsa.core.messages import GotSeveral, Message, Request
+from capsa.core.quorum.requirement import Caller
 from capsa.errors import DeadlineError, LostConnectionError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply
 from capsa.net.session import Handler, Session
@@ -86,6 +87,8 @@ class ControlClient:
         """The log of catalogs that could not be read over this connection, for warnings about incomplete results."""
         self.changes = ChangeGate()
         """Refuses modifying requests while the settings are invalid."""
+        self.caller = Caller.OWNER
+        """On whose behalf this connection reads and changes the catalog."""
         self.recording = asyncio.Lock()
         """Serialises the catalog transactions on this connection, which the node's own lock cannot tell apart."""
 

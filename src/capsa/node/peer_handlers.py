@@ -11,7 +11,6 @@ from itertools import takewhile
 from capsa.core.batches import pack, unpack
 from capsa.core.claims import ClaimPart, ReleaseNote, make_receipt
 from capsa.core.copies.proofs import SAMPLE_SIZE, proof, sample_offset
-from capsa.core.gossip.quorum import ExchangeHeads
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId, OwnerId
 from capsa.core.members.admission import is_among
 from capsa.core.members.secrets import GetSecrets, TakeSecret
@@ -67,6 +66,7 @@ from capsa.core.peers.rate_limits import Work
 from capsa.core.peers.relays import RELAY_MESSAGES
 from capsa.core.peers.rumours import ProbeFor, ProbePing, Stopping
 from capsa.core.publications import ComparePublications, TradePublications
+from capsa.core.quorum.messages import EndTurn, ExchangeHeads, TakeTurn
 from capsa.core.store.unclaimed import UnclaimedPuts
 from capsa.errors import (
     DeadlineError,
@@ -128,7 +128,9 @@ class PeerHandlers(Component):
             Ping: self._ping,
             Sync: self._sync,
             Notice: self._notice,
-            ExchangeHeads: peers.quorum.answer,
+            ExchangeHeads: peers.rounds.answer,
+            TakeTurn: peers.turns.answer,
+            EndTurn: peers.turns.answer,
             CheckDisk: self._check_disk,
             Admit: self._admit,
             FindName: self._find_name,

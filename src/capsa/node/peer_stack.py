@@ -7,8 +7,9 @@ from collections.abc import Callable, Mapping
 from typing import cast
 
 from capsa.core.ids import NodeId
-from capsa.core.members.features import ABILITIES, METERED, NEEDS_QUORUM, RELAY
+from capsa.core.members.features import ABILITIES, IGNORES_QUORUM, METERED, NEEDS_QUORUM, RELAY
 from capsa.core.messages import Hello, Message
+from capsa.core.quorum.requirement import Consistency
 from capsa.net.base import Transport
 from capsa.net.lan import Discovery
 from capsa.net.pool import VERSION, Pool, SessionMaker
@@ -19,7 +20,6 @@ from capsa.node.context import NodeContext
 from capsa.node.gossip.features import NodeFeatures
 from capsa.node.gossip.gossiper import Gossiper
 from capsa.node.gossip.publications import PublicationExchange
-from capsa.node.gossip.quorum import Quorum
 from capsa.node.gossip.rotation import SecretExchange
 from capsa.node.gossip.succession import TakeoverWitness
 from capsa.node.members.admission import Admissions
@@ -40,6 +40,10 @@ from capsa.node.peers.reachability import Reachability
 from capsa.node.peers.relays import Relays
 from capsa.node.peers.reputation import Reputations
 from capsa.node.peers.routes import Routes
+from capsa.node.quorum.proposer import Proposer
+from capsa.node.quorum.rounds import Rounds
+from capsa.node.quorum.servers import Servers
+from capsa.node.quorum.turns import Turns
 from capsa.runtime import TaskGroup
 
 
@@ -62,7 +66,8 @@ class PeerStack:
         optional = {
             RELAY: bool(config.relay),
             METERED: context.storage.bucket is not None,
-            NEEDS_QUORUM: config.needs_quorum,
+            NEEDS_QUORUM: config.consistency is Consistency.QUORUM,
+            IGNORES_QUORUM: config.consistency is Consistency.EVENTUAL,
         }
         self._abilities = (*ABILITIES, *(name for name, applies in optional.items() if applies))
         self._answer: Handler
@@ -94,8 +99,11 @@ class PeerStack:
         self.clocks = Clocks(context, members, links, self._greet)
         self.disks = PeerDisks(pool, config.timing)
         self.gossiper = gossiper = Gossiper(context, pool, members, links, self.disks)
-        self.quorum = Quorum(context, pool, members, links, gossiper, self.disks)
         self.features = features = NodeFeatures(context, members, gossiper)
+        self.servers = servers = Servers(context, pool, members, links, features)
+        self.rounds = Rounds(context, servers, members, links, gossiper, self.disks)
+        self.turns = Turns(context, servers, pool, members, self.disks)
+        self.proposer = Proposer(context, self.rounds, self.turns)
         self.secret_exchange = SecretExchange(context, pool, members, secrets, gossiper)
         self.publications = PublicationExchange(context, pool, members)
         self.witness = TakeoverWitness(context, members, gossiper)
@@ -110,7 +118,8 @@ class PeerStack:
     async def open(self) -> None:
         """Load what `state.db` has of the other nodes."""
         await self.members.open()
-        await self.quorum.open()
+        await self.servers.open()
+        await self.rounds.open()
         await self.secrets.open()
         await self.reputations.open()
         await self.liveness.open()
@@ -132,7 +141,8 @@ class PeerStack:
         await self.pool.listen(self.relays.address)
         async with TaskGroup() as group:
             group.create_task(self.gossiper.run())
-            group.create_task(self.quorum.run())
+            group.create_task(self.rounds.run())
+            group.create_task(self.turns.run())
             group.create_task(self.disks.run())
             group.create_task(self.duplicates.run())
             group.create_task(self.witness.run())

@@ -17,6 +17,7 @@ from capsa.core.copies.uplink import PERIOD_SIZE
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.keys import DeviceKey
 from capsa.core.pause import PauseRules
+from capsa.core.quorum.requirement import Consistency
 from capsa.core.store.former_members import KEPT_SECONDS
 from capsa.core.store.scrub import PERIOD_SECONDS
 from capsa.stores.compaction import COMPACTION_RATE
@@ -144,8 +145,11 @@ class NodeConfig:
     """Whether the node hands data to the owner's emptier hosts when its disk runs full."""
     packs: bool = True
     """Whether commands write packs and compact catalog pages."""
-    needs_quorum: bool = False
-    """Whether reads and writes must reach a majority of the owner's hosts."""
+    consistency: Consistency = Consistency.AUTO
+    is_server: bool = False
+    """Whether the node counts in its owner's quorum."""
+    identify_files: Callable[[], bytes] = lambda: b""
+    """Returns a value that changes when the data directory is copied or restored, but not when it is used."""
     pause_rules: PauseRules = field(default_factory=PauseRules)
     timing: Timing = field(default_factory=Timing)
 

@@ -82,7 +82,7 @@ SERVERS: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/control/catalog.py",
             """
-        is_current = self._config.needs_quorum and not message.may_be_stale
+        is_current = needs_quorum and not message.may_be_stale
 """,
             """
         is_current = False

@@ -81,6 +81,8 @@ class Removal:
         is given, the snapshots are searched for the removed files, and it receives the error if a snapshot is
         unreadable. With `from_snapshots`, that error is raised.
         """
+        if not self._dry_run:
+            await connection.files().recorder.settle()
         paths, prefixes = await find_paths(connection, self._paths), await find_paths(connection, self._prefixes)
         ranges = [*map(PathRange.only, paths), *(some for prefix in prefixes for some in PathRange.of_folder(prefix))]
         if self._from_snapshots:

@@ -178,7 +178,8 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     findings += await connection.workers.run(Lane.DISK, check)
     findings += check_other_backups(home.root, heads, now, locked=locked)
     findings += check_warnings(home.root)
-    findings += check_quorum(status.quorum_fault, [host.called for host in status.exempt_hosts])
+    exempt, unupgraded = ([host.called for host in hosts] for hosts in (status.exempt_hosts, status.unupgraded_hosts))
+    findings += check_quorum(status.quorum_fault, exempt, unupgraded)
     findings += await check_overlaps(connection, patience)
     may_need_computers = status.refusing or 0 < status.alive < summary.wanted
     peers = await ask_peers(link) if status.suspect or status.gone or may_need_computers else ()

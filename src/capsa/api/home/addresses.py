@@ -222,7 +222,7 @@ def parse_http(text: str, what: str, usual_port: int = HTTP_PORT) -> HttpAddress
         raise UsageError(f"{what} needs an address.", example)
     if url.scheme not in ("", "http", "https") or not host or url.path not in ("", "/") or url.query or url.username:
         raise UsageError(f"{what} {text} is not an address.", example)
-    if not (url.scheme or _is_loopback_host(host)):
+    if not (url.scheme or is_loopback_host(host)):
         raise UsageError(
             f"{what} {text} can be reached from other computers, and would not be encrypted.",
             f"Write https://{host} to encrypt with tls_certificate, or http://{host} if a web server in front does.",
@@ -232,7 +232,7 @@ def parse_http(text: str, what: str, usual_port: int = HTTP_PORT) -> HttpAddress
 
 def is_loopback(address: str) -> bool:
     """Whether only this computer can connect to a node's address."""
-    return _is_loopback_host(urlsplit(address).hostname or "")
+    return is_loopback_host(urlsplit(address).hostname or "")
 
 
 def is_private(address: str) -> bool:
@@ -243,7 +243,8 @@ def is_private(address: str) -> bool:
         return False
 
 
-def _is_loopback_host(host: str) -> bool:
+def is_loopback_host(host: str) -> bool:
+    """Whether only this computer can connect to a host name or an IP address."""
     if host == "localhost":
         return True
     try:

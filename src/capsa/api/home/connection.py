@@ -37,6 +37,7 @@ from capsa.client.encode.shared_writes import SharedWrites
 from capsa.client.link import PATIENCE_SECONDS, ControlClient
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.keys import OwnerKeys
+from capsa.core.quorum.requirement import Caller
 from capsa.errors import HomeInUseError, UsageError
 from capsa.net.session import Session
 from capsa.platform.space import disk_space
@@ -107,10 +108,12 @@ class CommandContext:
         facts = self.facts
         return Owner(self.keys, self.home.network, self.home.node, facts.copies, facts.raised_by, facts.lowered)
 
-    async def contents(self) -> CurrentContents:
-        """Read the catalog as it is now."""
-        contents = await self.catalog.read(self.link, self.owner(), await ask_heads(self.link))
-        if self.link.gaps.needs_quorum:
+    async def contents(self, caller: Caller | None = None) -> CurrentContents:
+        """Read the catalog as it is now. `caller` replaces the caller of the connection."""
+        heads = await ask_heads(self.link, caller=caller)
+        needs_quorum = self.link.gaps.needs_quorum
+        contents = await self.catalog.read(self.link, self.owner(), heads)
+        if needs_quorum:
             contents.check_current()
         return contents
 

@@ -66,6 +66,7 @@ from capsa.errors import (
     NoSpaceError,
     RefusedError,
     UsageError,
+    from_os_error,
     reason_of,
 )
 from capsa.platform.files import PLAIN_PATH_LENGTH_MAX, open_file
@@ -82,7 +83,7 @@ from capsa.platform.privacy import (
     user_name,
 )
 from capsa.platform.space import disk_space
-from capsa.platform.status import is_directory, path_exists
+from capsa.platform.status import is_directory, path_exists, read_status
 
 if TYPE_CHECKING:
     from capsa.core.members.former import NetworkIdentity
@@ -282,6 +283,17 @@ class DataDirectory(Struct, frozen=True):
 
     def device(self) -> DeviceKey:
         return DeviceKey(_read_secret(self.original or self.root, "keys/device", ENTROPY_SIZE))
+
+    def identify_files(self) -> bytes:
+        """Return a value that changes when the files of the data directory are copied, or restored from a backup.
+
+        A restore either replaces `state.db`, or rewrites all files in place, including a key that capsa never changes.
+        """
+        try:
+            state, key = (read_status(self.root / name) for name in ("state.db", "keys/device"))
+        except OSError as error:
+            raise from_os_error(error, "The data directory cannot be read") from None
+        return f"{state.st_ino} {key.st_ctime_ns}".encode()
 
     def secret(self) -> bytes:
         """The network secret, 32 bytes."""

@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.advice import advise
+from capsa.api.home.addresses import is_loopback_host, parse_http
 from capsa.api.home.bucket_settings import read_authorities, read_credentials, region_of
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import DataDirectory
@@ -22,6 +23,7 @@ from capsa.core.bucket.budget import Budget
 from capsa.core.control.claims import BIN_DAYS
 from capsa.core.keys import Label
 from capsa.core.pause import PauseRules
+from capsa.core.quorum.requirement import Consistency
 from capsa.core.store.scrub import PERIOD_SECONDS
 from capsa.errors import HomeError, UsageError
 from capsa.net.base import Transport
@@ -114,7 +116,9 @@ def make_node(
         bucket_budget=Budget(**{name: value for name, value in budget.items() if value is not None}),
         repair_share=(settings.repair_share or REPAIR_PERCENT) / 100,
         # A node on a read-only disk has no connections, and its setting cannot be changed to get at the files.
-        needs_quorum=settings.consistency == "quorum" and not read_only,
+        consistency=Consistency.EVENTUAL if read_only else Consistency(settings.consistency or Consistency.AUTO),
+        is_server=_is_server(settings),
+        identify_files=home.identify_files,
         offload_when_full=bool(settings.offload_when_full),
         packs=settings.packs != "no",
         pause_rules=PauseRules().changed(settings.pause_on_metered, settings.pause_on_battery),
@@ -148,6 +152,14 @@ def make_node(
         places=SystemPlaces(settings.tls_authorities, home.root),
         probe=probe,
     )
+
+
+def _is_server(settings: HomeSettings) -> bool:
+    """Whether a computer serves S3 to other computers, directly or through a proxy, or asks for a quorum."""
+    if settings.consistency == Consistency.QUORUM:
+        return True
+    address = parse_http(settings.s3, "s3") if settings.s3 else None
+    return address is not None and (bool(settings.http_hosts) or not is_loopback_host(address.host))
 
 
 def _bucket(home: DataDirectory, settings: HomeSettings, *, serving: bool) -> Bucket | None:

@@ -41,6 +41,7 @@ from capsa.api.home.folder import expand_tilde
 from capsa.core.backup.records import FolderRecord
 from capsa.core.backup.settings import BackupSettings
 from capsa.core.members.statements import check_name
+from capsa.core.quorum.requirement import Consistency
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.charsets import decode_text
@@ -133,7 +134,7 @@ ABOUT: Final = {
         '"auto"',
     ),
     "consistency": (
-        '"quorum" makes reads and writes fail unless they reach a majority of your hosts; set it on each of them',
+        '"auto" uses a majority of your servers, "quorum" makes this computer one of them, and "eventual" asks nobody',
         '"eventual"',
     ),
     "relay": (
@@ -394,8 +395,9 @@ class HomeSettings(Struct, frozen=True):
     consistency: str | None = None
     """What a read or a write does while some of your computers do not answer.
 
-    With `"eventual"`, it uses [what this computer knows](files.md#consistency). With `"quorum"`, it fails unless it
-    reaches [a majority of your hosts](cluster.md#quorum). Give all hosts the same value. Default: `"eventual"`.
+    With `"auto"`, a [server](cluster.md#quorum) fails unless it reaches a majority of your servers, and any other
+    computer uses [what it knows](files.md#consistency). `"quorum"` makes this computer a server even without S3, and
+    `"eventual"` makes it always use what it knows. Default: `"auto"`.
     """
     passphrase_file: str | None = None
     """A file from which the node reads your passphrase, to [unlock the
@@ -535,7 +537,7 @@ def settings_or_defaults(root: Path) -> HomeSettings:
         with suppress_and_log(CapsaError, reason="Reads use the default of this setting."):
             read[name] = _Setting(name, values[name], root / SETTINGS_FILE).parse(read)
     lines = [line.partition("#")[0].casefold() for line in text.splitlines()]
-    if any(_QUORUM_LINE.match(line) and "eventual" not in line for line in lines):
+    if any(_QUORUM_LINE.match(line) and not re.search("eventual|auto", line) for line in lines):
         read["consistency"] = "quorum"
     # If the invalid line may be the endpoint, the requests for the bucket would go to Amazon instead.
     unread = (line for line in lines if line.partition("=")[0].strip() not in read)
@@ -757,7 +759,7 @@ class _Setting(Struct, frozen=True):
             "bin_days": lambda: self._count(*_BIN_DAYS),
             "target_days": lambda: self._count(*_BIN_DAYS),
             "packs": self._packs,
-            "consistency": lambda: self._expect(value in ("eventual", "quorum"), "is not eventual or quorum"),
+            "consistency": lambda: self._expect(value in tuple(Consistency), "is not auto, quorum or eventual"),
             "relay": lambda: self._count(0, _RELAY_MAX),
             "limit_upload": self._rate_limit,
             "limit_download": self._rate_limit,

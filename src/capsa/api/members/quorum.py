@@ -6,8 +6,8 @@ from collections.abc import Collection
 
 from capsa.api.home.connection import CommandContext
 from capsa.client.link import ControlClient
-from capsa.core.gossip.quorum import CheckQuorum, OverrideQuorum
 from capsa.core.ids import NodeId
+from capsa.core.quorum.messages import CheckQuorum, OverrideQuorum
 from capsa.errors import IncompleteError, NoQuorumError
 
 

@@ -103,6 +103,10 @@ class Volume:
         self._lock = asyncio.Lock()
         self._names: dict[str, str] = {}
         self._fresh_until = self._time() + FRESH_SECONDS
+        self._reads = 0
+        """The number of times that reading the catalog has begun."""
+        self._last_read = 0
+        """The number of the last read that succeeded."""
         self._gap_mark = 0
         self._show(contents)
 
@@ -132,11 +136,18 @@ class Volume:
 
     def listed(self, path: str) -> Listing | None:
         """Return the first page of a folder's listing if it was prefetched and is fresh. This is thread-safe."""
-        return self._walk.listed.get(path) if self._time() < self._fresh_until else None
+        is_fresh = self._time() < self._fresh_until and not self.must_be_current(path)
+        return self._walk.listed.get(path) if is_fresh else None
+
+    def must_be_current(self, path: str) -> bool:
+        """Whether opening or listing a path must show every write that any server has acknowledged."""
+        return self._connection.link.gaps.needs_quorum and may_change(path + SEPARATOR)
 
     async def stat(self, path: str) -> Stat | None:
         """Return the status of a path."""
-        await self._refresh()
+        if (found := self.known(path)) is not None:
+            return found
+        await self._refresh(path)
         if (found := self.known(path)) is not None:
             return found
         shown = self._contents
@@ -154,10 +165,10 @@ class Volume:
 
     async def listing(self, path: str, start: str = "") -> Listing | None:
         """Return one page of a folder's entries. Only the inode and the type in each stat result are reliable."""
-        await self._refresh()
+        await self._refresh(path)
         if start:
             return await self._list(path, start)
-        if (found := self.listed(path)) is None and (found := await self._list(path)) is not None:
+        if (found := self._walk.listed.get(path)) is None and (found := await self._list(path)) is not None:
             await self._walk.follow(path.rstrip(SEPARATOR), found)
         return found
 
@@ -186,7 +197,7 @@ class Volume:
 
     async def read_link(self, path: str) -> str | None:
         """Return where a link leads."""
-        await self._refresh()
+        await self._refresh(path)
         if (place := await self._find(path)) is None:
             return (await self._snapshots()).links.get(path.removeprefix(f"/{SNAPSHOTS}/"))
         version = place.item.version
@@ -200,7 +211,7 @@ class Volume:
 
     async def open(self, path: str) -> tuple[OpenFile, Stat] | None:
         """Open the file at a path for reading through the `SpanCache`; None if there is no regular file."""
-        await self._refresh()
+        await self._refresh(path)
         if (place := await self._find(path)) is None or self._gaps:
             await self._check_complete(path)
         if place is None or (version := place.item.version) is None or version.kind is not Kind.FILE:
@@ -221,17 +232,26 @@ class Volume:
         if depends_on_catalog and self._gaps:
             raise refuse_read(self._gaps.values())
 
-    async def _refresh(self) -> None:
-        if self._time() < self._fresh_until:
+    async def _refresh(self, path: str) -> None:
+        """Read the catalog again if it is too old for a request about a path."""
+        # A read that is under way may have begun before a write was acknowledged.
+        needed = self._reads + 1 if self.must_be_current(path) else 0
+
+        def is_due() -> bool:
+            return self._time() >= self._fresh_until or self._last_read < needed
+
+        if not is_due():
             return
         async with self._lock:
-            if self._time() >= self._fresh_until:
+            if is_due():
+                self._reads += 1
                 self._gap_mark = self._connection.link.gaps.mark
                 contents = await self._connection.contents()
                 is_same = contents.roots == self._contents.roots and self._pages is self._connection.catalog.pages
                 if not is_same or contents.gaps != self._gaps or self._time() >= self._failed_at + _RETRY_SECONDS:
                     self._show(contents)
                 self._fresh_until = self._time() + (FRESH_SECONDS if contents.is_plain else _RETRY_SECONDS)
+                self._last_read = self._reads
 
     def _remember(self, shown: CurrentContents, entries: dict[str, Stat]) -> None:
         if shown is self._contents:

@@ -9,6 +9,7 @@ import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from typing import Final, Self
 
 from capsa.api.async_client import AsyncClient
@@ -36,6 +37,7 @@ from capsa.core.control.status import DescribeStanding
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.files.safe_saves import SafeSaves
 from capsa.core.health.readiness import EXPELLED, Unreadiness, find_unreadiness
+from capsa.core.quorum.requirement import Caller
 from capsa.errors import CapsaError, LockedError, UnreachableError
 from capsa.suppression import log_suppressed
 
@@ -61,12 +63,14 @@ class GatewayClient(AsyncClient):
         self._backed_up = BackedUpFolders(self._root)
         self._room = IntakeBuffers(DEFAULT_SHAPE)
         self._saves = SafeSaves()
-        self._look = SharedAnswer(self._look_now)
+        self._look = SharedAnswer(partial(self._look_now, Caller.PROGRAM))
+        self._look_at_shared_keys = SharedAnswer(partial(self._look_now, Caller.SHARED_KEY))
         self._unreadiness: Unreadiness | None = None
 
     async def __aenter__(self) -> Self:
         await super().__aenter__()
         self._open.link.shortcut = IN_PROCESS_NODE.get()
+        self._open.link.caller = Caller.PROGRAM
         return self
 
     async def is_ready(self) -> bool:
@@ -76,7 +80,7 @@ class GatewayClient(AsyncClient):
         if find_unreadiness(standing, is_locked=False, has_catalog=True) is None:
             try:
                 async with asyncio.timeout(_READINESS_SECONDS):
-                    await (await self._look()).load_shared_keys(self.access_keys)
+                    await (await self._look_at_shared_keys()).load_shared_keys(self.access_keys)
                 has_catalog = True
             except (CapsaError, TimeoutError) as error:
                 log_suppressed(error, reason="The host is reported as not ready.")
@@ -102,7 +106,7 @@ class GatewayClient(AsyncClient):
         """
         if identifier.startswith(SHARED_ID_PREFIX) and self.access_keys.find(identifier) is None:
             with _without_reasons():
-                await (await self._look()).load_shared_keys(self.access_keys, identifier)
+                await (await self._look_at_shared_keys()).load_shared_keys(self.access_keys, identifier)
 
     async def find_key_by_secret(self, secret: bytes) -> AccessKey | None:
         """Return the access key with this secret, like `find_key`; a shared key only while unlocked."""
@@ -110,7 +114,7 @@ class GatewayClient(AsyncClient):
         if (key := _with_secret([*keys.all(), *keys.known_shared()], secret)) is not None:
             return key
         with _without_reasons(), suppress(LockedError):
-            await (await self._look()).load_shared_keys(keys)
+            await (await self._look_at_shared_keys()).load_shared_keys(keys)
         return _with_secret(keys.known_shared(), secret)
 
     async def files(self, key: AccessKey) -> FileView:
@@ -145,7 +149,7 @@ class GatewayClient(AsyncClient):
 
     def _guard(self, key: AccessKey) -> Guard:
         key.check_valid(self.clock.now())
-        return Guard(key, self.access_keys, self._backed_up, self.clock, self._look)
+        return Guard(key, self.access_keys, self._backed_up, self.clock, self._look_at_shared_keys)
 
     async def _context_at(self, at: When | None, path: str) -> CommandContext:
         """Return a connection that reads the owner's files as of a given time.
@@ -157,16 +161,16 @@ class GatewayClient(AsyncClient):
 
     async def _look_for_shared_key(self) -> CatalogContext:
         try:
-            return await self._look()
+            return await self._look_at_shared_keys()
         except LockedError:
             raise UnreachableError(
                 "This host cannot check shared access keys now.", "Use another host, or unlock the keys on this host."
             ) from None
 
-    async def _look_now(self) -> CatalogContext:
+    async def _look_now(self, caller: Caller) -> CatalogContext:
         await self.check_is_member()
         connection = await self._unlocked()
-        contents = await connection.contents()
+        contents = await connection.contents(caller)
         if not isinstance(sight := connection.catalog.companion, CatalogContext) or sight.contents is not contents:
             sight = connection.catalog.companion = CatalogContext(connection, contents)
         return sight

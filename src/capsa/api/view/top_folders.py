@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 from msgspec import Struct
@@ -11,7 +11,9 @@ from msgspec import Struct
 from capsa.advice import at_terminal
 from capsa.api.view.guard import CatalogContext
 from capsa.api.view.objects import NoFolderError, ObjectView
-from capsa.client.commit.changes import Change
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.commit.changes import Change, ChangeSet
+from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.access import Right, is_reserved
 from capsa.core.catalog.entries import VersionEntry
@@ -26,6 +28,8 @@ from capsa.errors import CapsaError, ChangedError, RefusedError
 from capsa.suppression import suppress_and_log
 
 _MISSING_CACHED_MAX: Final = 64
+_CHANGES_MAX: Final = 32
+"""How often a change of a bucket's settings is tried, if other changes keep coming first."""
 
 
 class TopFolder(Struct, frozen=True):
@@ -110,8 +114,16 @@ async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> No
 async def change_rules(view: ObjectView, name: str, change: Callable[[FolderRules], FolderRules]) -> None:
     """Update a bucket's settings, such as versioning.
 
-    The function `change` maps the old settings to the new settings.
+    The function `change` maps the old settings to the new settings. It is called again if they change meanwhile.
     """
+    for _ in range(_CHANGES_MAX - 1):
+        with suppress(ChangedError):
+            return await _try_change_rules(view, name, change)
+        await view.refresh()
+    return await _try_change_rules(view, name, change)
+
+
+async def _try_change_rules(view: ObjectView, name: str, change: Callable[[FolderRules], FolderRules]) -> None:
     path, before = path_of_name(name), await view.rules(name)
     view.guard.key.check_reach(path, as_folder=True)
     view.guard.key.need(Right.DELETE)
@@ -119,8 +131,18 @@ async def change_rules(view: ObjectView, name: str, change: Callable[[FolderRule
     if (rules.lockable, rules.retention) != (before.lockable, before.retention):
         view.guard.key.check_lock(view.now + rules.retention, view.now)
     await view.guard.check_change(view.sight, path, as_folder=True)
+    current = (await view.sight.contents.look_up(path)).current
     if rules != before:
-        await _write_rules(view, path, (await view.sight.contents.look_up(path)).current, rules)
+        await _write_rules(view, path, current, rules)
+        return
+
+    def decide(now: PathView) -> Edit:
+        if now.current != current:
+            raise ChangedError(f"{path} was changed meanwhile.", "Try again.")
+        return Edit()
+
+    # An earlier change that has failed must not take effect after this one.
+    await view.submit(Change(path, decide, sets_rules=True))
 
 
 async def remove_top_folder(view: ObjectView, name: str) -> None:
@@ -128,16 +150,27 @@ async def remove_top_folder(view: ObjectView, name: str) -> None:
     path = path_of_name(name)
     await view.rules(name)
     await view.guard.check_change(view.sight, path, Right.DELETE, as_folder=True)
-    view.sight.contents.check_whole("Nothing can be removed now")
-    async for one in view.sight.contents.scan_all(path + SEPARATOR):
-        if one.versions:
-            hint = at_terminal("Files in it are only hidden: `capsa rm -r --hidden {name}` removes them.", name=name)
-            raise NotEmptyError(f"{name} is not empty.", "" if one.current else hint)
 
     def decide(now: PathView) -> Edit:
         return Edit(tuple(history_of(now)) if _is_folder(now.current) else ())
 
-    await view.submit(Change(path, decide, sets_rules=True))
+    async def remove(transaction: CatalogTransaction) -> None:
+        await _check_empty(transaction.before, name)
+        await ChangeSet(recorder, [Change(path, decide, sets_rules=True)]).add_to(transaction)
+        await transaction.publish()
+
+    # The usual refusal needs no lock.
+    await _check_empty(view.sight.contents, name)
+    recorder = view.sight.files.recorder
+    await recorder.transact(remove)
+
+
+async def _check_empty(contents: CurrentContents, name: str) -> None:
+    contents.check_whole("Nothing can be removed now")
+    async for one in contents.scan_all(path_of_name(name) + SEPARATOR):
+        if one.versions:
+            hint = at_terminal("Files in it are only hidden: `capsa rm -r --hidden {name}` removes them.", name=name)
+            raise NotEmptyError(f"{name} is not empty.", "" if one.current else hint)
 
 
 @asynccontextmanager

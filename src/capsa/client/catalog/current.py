@@ -27,11 +27,12 @@ from capsa.core.catalog.pages import Inner, Page, PageRef
 from capsa.core.control.catalog import DescribeDevice, MissingHead
 from capsa.core.control.commands import Heads
 from capsa.core.copies.grades import FileCount, LostCatalog
-from capsa.core.gossip.quorum import advise_on_eventual_consistency
 from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.choices import CopyRule
 from capsa.core.messages import LIST_MAX
+from capsa.core.quorum.faults import advise_on_eventual_consistency
+from capsa.core.quorum.requirement import Caller
 from capsa.core.text.advice import may_be_on_target
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
@@ -394,14 +395,17 @@ def _is_usable(head: Head, owner: Owner) -> bool:
     return False
 
 
-async def ask_heads(link: ControlClient, last: bytes = b"", *, may_be_stale: bool = False) -> list[bytes]:
+async def ask_heads(
+    link: ControlClient, last: bytes = b"", *, may_be_stale: bool = False, caller: Caller | None = None
+) -> list[bytes]:
     """Ask the local node for the newest signed catalog heads of the owner's devices, after the device id `last`.
 
-    A node that requires a quorum raises `NoQuorumError` if there is none, unless the heads `may_be_stale`.
+    A node that requires a quorum raises `NoQuorumError` if there is none, unless the heads `may_be_stale`. `caller`
+    replaces the caller of the connection.
     """
     heads: list[bytes] = []
     while True:
-        reply = await link.ask(Heads(last, may_be_stale))
+        reply = await link.ask(Heads(last, may_be_stale, link.caller if caller is None else caller))
         heads += reply.heads
         link.gaps.note_heads(reply)
         if not reply.last:

@@ -29,7 +29,7 @@ from capsa.core.catalog.view import PathView
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.ids import NodeId
-from capsa.errors import BusyError, CapsaError, RefusedError
+from capsa.errors import BusyError, CapsaError, OutbidError, RefusedError
 
 VERSIONS_MAX: Final = 8192
 """The maximum number of versions that one commit removes."""
@@ -112,6 +112,8 @@ class ChangeSet:
         self._changes = changes
         self._tried: dict[str, Changed] = {}
         """The changes of the last commit attempt, which may have succeeded even if the connection to the node broke."""
+        self._tried_as = UNPLACED
+        """The dot of the first entry of that attempt."""
         self.refused: dict[str, CapsaError] = {}
 
     async def publish(
@@ -130,16 +132,22 @@ class ChangeSet:
         async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], HeadReplication | None]:
             changes = [change for change in self._changes if change.path not in self.refused]
             statuses = await _look_up(transaction.before, changes)
-            if self._tried and all(_is_committed(one, statuses[path].view) for path, one in self._tried.items()):
+            tried = self._tried.items()
+            if tried and all(_is_committed(one, statuses[path].view, self._tried_as) for path, one in tried):
                 return self._tried, None
+            self._tried_as = transaction.next_dot
             self._tried = await self._add_all(transaction, changes, statuses)
             accepted = [change for change in changes if change.path in self._tried]
-            spread = await transaction.publish(
-                cargo=cargo(accepted),
-                more_follow=more_follow,
-                needs_holder=any(change.is_promised for change in accepted),
-                needs_target=any(change.needs_target for change in accepted),
-            )
+            try:
+                spread = await transaction.publish(
+                    cargo=cargo(accepted),
+                    more_follow=more_follow,
+                    needs_holder=any(change.is_promised for change in accepted),
+                    needs_target=any(change.needs_target for change in accepted),
+                )
+            except OutbidError:
+                self._tried = {}
+                raise
             return self._tried, spread
 
         try:
@@ -160,7 +168,7 @@ class ChangeSet:
         async def try_all(transaction: CatalogTransaction) -> None:
             await self._add_all(transaction, self._changes, await _look_up(transaction.before, self._changes))
 
-        await self._recorder.transact(try_all)
+        await self._recorder.rehearse(try_all)
 
     async def add_to(self, transaction: CatalogTransaction) -> None:
         """Add all changes to another operation's transaction, or raise the error of the first refused change."""
@@ -278,15 +286,16 @@ def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: Pa
     return Changed(edit, version)
 
 
-def _is_committed(changed: Changed, view: PathView) -> bool:
-    """Whether a path's catalog entries show that a change was committed."""
+def _is_committed(changed: Changed, view: PathView, first: Dot) -> bool:
+    """Whether a path's catalog entries show that a change was committed, by the commit whose first dot is given."""
     if changed.version is not None:
         return any(one.claim == changed.version.claim for one in (*view.versions, *view.removed, *view.metadata))
     if changed.edit.relabelled is not None:
         return changed.edit.relabelled in view.versions
-    if changed.edit.marker is not None:
-        return changed.edit.marker in view.markers
-    return not {*changed.edit.ended} & {*view.versions, *view.markers}
+    # Another server may have removed the same versions, and only one of two conditional deletions may succeed.
+    dots = (one.dot for one in (*view.removals, *view.markers))
+    is_found = any((dot.device, dot.sequence) == (first.device, first.sequence) for dot in dots)
+    return is_found or not (changed.edit.ended or changed.edit.marker)
 
 
 class ClashError(RefusedError):

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
 from typing import Final, Protocol
 
 from msgspec import Struct
@@ -47,12 +47,14 @@ from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.errors import (
+    BusyError,
     CapsaError,
     DeadlineError,
     IntegrityError,
     LostConnectionError,
     NoQuorumError,
     NoSpaceError,
+    OutbidError,
     UnreachableError,
 )
 from capsa.net.session import Session
@@ -62,6 +64,8 @@ from capsa.suppression import suppress_and_log
 RELEASED_MAX: Final = RELEASES_MAX * RELEASE_CLAIMS_MAX
 """The maximum number of claims (pins on stored data) that one catalog commit may release."""
 _TRIES: Final = 3
+_FAILURES_MAX: Final = 8
+"""How often a commit may be outbid by other servers. Its turn is twice as long after each failure."""
 _WAITING_PAGES: Final = 64
 """The number of obsolete catalog pages that may accumulate over consecutive commits before they are released."""
 
@@ -98,6 +102,19 @@ class HeadReplication(Struct, frozen=True):
     """
     withheld: bool
     """Whether unpinning the data that a catalog commit has removed is postponed until another node has the commit."""
+
+
+class HeldLock(Struct, frozen=True):
+    """The catalog's write lock, with the state in which it was taken."""
+
+    session: Session
+    taken: HeadLockTaken
+    before: CurrentContents
+    """The current catalog."""
+    chain: NodeId
+    """The device id under which the next commit is signed."""
+    ended_chains: Sequence[bytes]
+    """The device ids that this computer has abandoned after forks."""
 
 
 class PiggybackedFiles(Protocol):
@@ -145,12 +162,35 @@ class Recorder:
         return self._may_pack
 
     async def transact[T](self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
-        """Run `work` in a catalog transaction, under this computer's write lock. It is retried if the node restarts."""
+        """Run `work` in a catalog transaction, under this computer's write lock.
+
+        It is run again if the node restarts, and if another server commits first.
+        """
         async with self.link.recording:
-            for _ in range(_TRIES - 1):
-                with suppress(LostConnectionError):
-                    return await self._transact_once(work)
-            return await self._transact_once(work)
+            restarts = failures = 0
+            while True:
+                try:
+                    return await self._transact_once(work, failures)
+                except LostConnectionError:
+                    if (restarts := restarts + 1) == _TRIES:
+                        raise
+                except OutbidError:
+                    if (failures := failures + 1) == _FAILURES_MAX:
+                        raise
+
+    async def rehearse[T](self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
+        """Run `work` in a catalog transaction that it will not publish, and for which other servers need not wait."""
+        async with self.link.recording, self._locked(TakeHeadLock(self.link.caller, is_rehearsal=True)) as lock:
+            return await work(CatalogTransaction(self, lock))
+
+    async def settle(self) -> None:
+        """On a server, complete or bury any write that has failed, so that it cannot take effect later.
+
+        Every transaction does that. Call this before an operation that may find nothing to commit.
+        """
+        await ask_heads(self.link, may_be_stale=True)
+        if self.link.gaps.needs_quorum:
+            await self.transact(lambda _: asyncio.sleep(0))
 
     async def salvage(self) -> None:
         """Copy the readable entries of revoked devices' damaged catalogs into this device's catalog now.
@@ -176,30 +216,24 @@ class Recorder:
         with suppress_and_log(CapsaError, reason="The next transaction supersedes the failed commit."):
             await self._transact_once(lambda _: asyncio.sleep(0))
 
-    async def _transact_once[T](self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
+    async def _transact_once[T](self, work: Callable[[CatalogTransaction], Awaitable[T]], failures: int = 0) -> T:
         salvage = Salvage()
         while True:
-            taken, _, session = await self.link.call(TakeHeadLock())
-            try:
-                heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
-                before = await CurrentContents(self.link, self.owner, heads, self._pages).read(taken.missing)
-                if taken.needs_quorum:
-                    before.check_current()
-                reply = await self.link.ask(TellChain())
-                chain = NodeId(reply.device)
+            async with self._locked(TakeHeadLock(self.link.caller, failures)) as lock:
+                before, taken, chain = lock.before, lock.taken, lock.chain
                 if forks.has_forked(before, chain):
-                    await self._change_chain(session)
+                    await self._change_chain(lock.session)
                     continue
-                transaction = CatalogTransaction(self, before, taken, session, chain)
+                transaction = CatalogTransaction(self, lock)
                 try:
                     if taken.offered:
                         # Other nodes may have seen the head of a failed commit. Publishing the unchanged catalog
                         # supersedes that head, and releases its pages.
-                        superseding = CatalogTransaction(self, before, taken, session, chain)
+                        superseding = CatalogTransaction(self, lock)
                         superseding.ended += map(ClaimId, taken.offered)
                         await superseding.merge([])
                         continue
-                    if await transaction.join_branches(reply.ended):
+                    if await transaction.join_branches(lock.ended_chains):
                         continue
                     if shares := await salvage.next_shares(before, taken, chain):
                         # The reserved disk space is left for `work`, which may need it.
@@ -210,10 +244,21 @@ class Recorder:
                     # since readers see all branches until they are merged.
                     pass
                 return await work(transaction)
-            finally:
-                # If the connection is lost, the node frees the lock by itself.
-                with suppress(LostConnectionError):
-                    await self.link.ask_on(session, FreeHeadLock())
+
+    @asynccontextmanager
+    async def _locked(self, request: TakeHeadLock) -> AsyncIterator[HeldLock]:
+        taken, _, session = await self.link.call(request)
+        try:
+            heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
+            before = await CurrentContents(self.link, self.owner, heads, self._pages).read(taken.missing)
+            if taken.needs_quorum:
+                before.check_current()
+            reply = await self.link.ask(TellChain())
+            yield HeldLock(session, taken, before, NodeId(reply.device), reply.ended)
+        finally:
+            # If the connection is lost, the node frees the lock by itself.
+            with suppress(LostConnectionError):
+                await self.link.ask_on(session, FreeHeadLock())
 
     async def _change_chain(self, session: Session) -> None:
         """Start a new chain of catalog heads after a fork. The local node records it before any head is signed."""
@@ -278,19 +323,12 @@ class Recorder:
 class CatalogTransaction:
     """One atomic change of the catalog: add entries, and then call `publish` to sign the new catalog head."""
 
-    def __init__(
-        self, recorder: Recorder, before: CurrentContents, taken: HeadLockTaken, session: Session, chain: NodeId
-    ) -> None:
-        """Begin a transaction on the current catalog, which is given as `before`.
-
-        `taken` is the node's reply that granted the write lock to the session. `chain` is the device id under which the
-        commit is signed.
-        """
-        self.before = before
-        self.chain = chain
+    def __init__(self, recorder: Recorder, lock: HeldLock) -> None:
+        self.before = lock.before
+        self.chain = lock.chain
         self._recorder = recorder
-        self._taken = taken
-        self._session = session
+        self._taken = lock.taken
+        self._session = lock.session
         self.entries: list[Entry] = []
         self.ended: list[ClaimId] = []
         """The claims to release as soon as another node has the new catalog head.
@@ -539,7 +577,8 @@ class CatalogTransaction:
             # committed first. This head's entries would then be reported as stored, but be in no catalog.
             published = await self._recorder.link.ask_on(self._session, request)
         except CapsaError as error:
-            if not request.needs_holder or isinstance(error, LostConnectionError | DeadlineError | NoQuorumError):
+            is_open = isinstance(error, LostConnectionError | DeadlineError | NoQuorumError | BusyError)
+            if is_open or not request.needs_holder:
                 raise
             await self._recorder.supersede()
             if not isinstance(error, UnreachableError):

@@ -36,6 +36,7 @@ from capsa.core.messages import (
     Sizes,
     Text,
 )
+from capsa.core.quorum.requirement import Caller
 
 RELEASES_MAX: Final = 32
 """The maximum number of signed releases (requests to unpin data) that accompany one catalog commit."""
@@ -388,7 +389,8 @@ class Heads(Request["HeadsReply"], frozen=True, array_like=True):
     code = 119
     after: Blob = b""
     may_be_stale: bool = False
-    """Whether the node answers from what it knows, even if its setting requires a quorum."""
+    """Whether the node answers from what it knows, even if the request requires a quorum."""
+    caller: Caller = Caller.OWNER
 
 
 class HeadsReply(Message, frozen=True, array_like=True):
@@ -415,6 +417,11 @@ class TakeHeadLock(Request["HeadLockTaken"], frozen=True, array_like=True):
     """Wait for the exclusive lock to sign this computer's next catalog head. Closing the connection releases it."""
 
     code = 114
+    caller: Caller = Caller.OWNER
+    failures: Count = 0
+    """How often this commit has failed with `OutbidError`."""
+    is_rehearsal: bool = False
+    """Whether the command only reads the catalog, so that the servers need not vote."""
 
 
 class HeadLockTaken(Message, frozen=True, array_like=True):
@@ -461,7 +468,8 @@ class FreeHeadLock(Request[Done], frozen=True, array_like=True):
 class PublishHead(Request["HeadPublished"], frozen=True, array_like=True):
     """Commit a new version of the catalog: store its head (signed root pointer), and send that to all members.
 
-    `closes` has the claim ids of the puts (uploads) that this commit finishes.
+    `closes` has the claim ids of the puts (uploads) that this commit finishes. On a server, the reply is an
+    `OutbidError` if another server has committed since the head lock was taken.
     """
 
     code = 117

@@ -194,6 +194,8 @@ class StatusReply(Message, frozen=True, array_like=True):
     """The owner's hosts that require no quorum although another host does, among this host and those connected."""
     outdated: NamedNodes = ()
     """The nodes that are refused until their capsa is upgraded."""
+    unupgraded_hosts: NamedNodes = ()
+    """The owner's computers whose upgrade this server awaits, because release 0.6.0 cannot vote on commits."""
 
 
 class DescribeStanding(Request["Standing"], frozen=True, array_like=True):

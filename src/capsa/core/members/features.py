@@ -10,6 +10,8 @@ import re
 from collections.abc import Collection, Iterable
 from typing import Final
 
+from msgspec import Struct
+
 from capsa.core.ids import NodeId
 from capsa.core.members.statements import KIND_FEATURES, Features, digest, read_statement
 from capsa.core.signatures import Signed
@@ -50,7 +52,40 @@ METERED: Final = "metered"
 NEEDS_QUORUM: Final = "needs-quorum"
 """The feature flag of nodes with the setting `consistency = "quorum"`. It is not in `ABILITIES`."""
 
+IGNORES_QUORUM: Final = "ignores-quorum"
+"""The feature flag of nodes with the setting `consistency = "eventual"`. It is not in `ABILITIES`."""
+
 _BIN: Final = "bin-days="
+_SERVER: Final = "server="
+_CLUSTERED: Final = "clustered"
+
+
+class Role(Struct, frozen=True):
+    """What a computer announces about its part in its owner's quorum (`capsa.core.quorum`)."""
+
+    changes: int = 0
+    """How often the computer has become a server or stopped being one. It is a server while this number is odd."""
+    is_clustered: bool = False
+    """Whether the computer has ever met the owner's other servers to form a quorum."""
+
+    @classmethod
+    def of(cls, names: Collection[str]) -> Role | None:
+        """Return the role that a node's feature strings announce; None for a node of release 0.6.0."""
+        found = (name.removeprefix(_SERVER) for name in names if re.fullmatch(f"{_SERVER}[0-9]{{1,9}}", name))
+        return None if (changes := next(found, None)) is None else cls(int(changes), _CLUSTERED in names)
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """Return the feature strings that announce this role."""
+        return f"{_SERVER}{self.changes}", *([_CLUSTERED] if self.is_clustered else [])
+
+    @property
+    def is_server(self) -> bool:
+        return self.changes % 2 == 1
+
+    @property
+    def resignations(self) -> int:
+        return self.changes // 2
 
 
 def is_supported(flags: Collection[str]) -> bool:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from blake3 import blake3
+from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.catalog.chains import CLOSED, ChainReply, ChangeChain, TellChain, first_number
@@ -20,7 +21,15 @@ from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.statements import CHAIN_NAME
 from capsa.core.messages import LIST_MAX, Done, Sync
 from capsa.core.peers.failure_detector import NodeState
-from capsa.errors import CapsaError, RefusedError, UnreachableError
+from capsa.core.quorum.votes import Ballot, Proposal
+from capsa.errors import (
+    CapsaError,
+    ChangedError,
+    DiskError,
+    OutbidError,
+    RefusedError,
+    UnreachableError,
+)
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
@@ -40,6 +49,15 @@ _HEADS_SIZE_MAX: Final = 256 * 1024
 
 The reply must stay below `BODY_SIZE_MAX` even with an earlier head beside each head, and with claims.
 """
+
+
+class _Transaction(Struct, frozen=True):
+    """How the holder of the head lock must publish its commit."""
+
+    needs_quorum: bool = False
+    ballot: Ballot | None = None
+    """The ballot under which the servers vote on the commit; None if they do not vote."""
+    failures: int = 0
 
 
 class HeadLock:
@@ -83,7 +101,10 @@ class CatalogHandlers(Component):
         self._writes = targets.writes
         self._members = peers.members
         self._gossiper = peers.gossiper
-        self._quorum = peers.quorum
+        self._servers = peers.servers
+        self._rounds = peers.rounds
+        self._rounds.commit_confirmed = self._publish_undecided
+        self._proposer = peers.proposer
         self._clocks = peers.clocks
         self._links = peers.links
         self._fetcher = replication.fetcher
@@ -94,6 +115,8 @@ class CatalogHandlers(Component):
         self._not_found: dict[NodeId, int] = {}
         """For each device, the sequence number of a head that all reachable nodes were asked for in vain."""
         self.head_lock = HeadLock()
+        self._transaction: _Transaction | None = None
+        """The transaction of the lock's holder; None while no command may publish a head."""
         self.publishing = 0
         """The number of catalog heads that are currently being sent to other nodes."""
         self.handlers: Handlers = {
@@ -111,19 +134,28 @@ class CatalogHandlers(Component):
             h.DescribeDevice: self._tell_device,
         }
 
+    def closed(self, session: Session) -> None:
+        """Free the head lock if this session holds it, and let the other servers commit."""
+        if self.head_lock.held_by(session):
+            self._transaction = None
+            self._proposer.end_turn()
+            self.head_lock.free(session)
+
     async def _heads(self, session: Session, message: c.Heads, payload: memoryview) -> Answer:
-        if not self.head_lock.is_held:
-            await self._publish_undecided()
+        await self._publish_undecided()
         missing = await self._find_missing_heads()
-        is_current = self._config.needs_quorum and not message.may_be_stale
-        known = await self._quorum.read_heads() if is_current else self._members.own_heads()
+        # The other of two servers may have committed a head that this one has proposed, and shown it to a program.
+        is_in_doubt = not self._rounds.is_proposal_committed()
+        needs_quorum = self._servers.needs_quorum(message.caller, is_write=is_in_doubt)
+        is_current = needs_quorum and not message.may_be_stale
+        known = await self._rounds.read_heads() if is_current else self._members.own_heads()
         heads, last = fitting_heads([head for head in known if head.device > message.after])
         return c.HeadsReply(
             tuple(head.signed for head in heads),
             last,
             silent=() if is_current else self._silent_computers(),
             has_other_members=len(self._members.roster.members) > 1,
-            needs_quorum=self._config.needs_quorum,
+            needs_quorum=needs_quorum,
             missing=missing,
         ), ()
 
@@ -170,13 +202,15 @@ class CatalogHandlers(Component):
 
     async def _take_head_lock(self, session: Session, message: c.TakeHeadLock, payload: memoryview) -> Answer:
         await self.head_lock.take(session)
-        await self._gossiper.catch_up()
-        await self._publish_undecided()
         try:
+            await self._gossiper.catch_up()
+            self._transaction = None
+            await self._publish_undecided()
+            needs_quorum = self._servers.needs_quorum(message.caller, is_write=True)
+            known = await self._begin_transaction(session, message, needs_quorum=needs_quorum)
             missing = await self._find_missing_heads()
-            known = await self._quorum.read_heads() if self._config.needs_quorum else self._members.own_heads()
-        except CapsaError:
-            self.head_lock.free(session)
+        except BaseException:
+            self.closed(session)
             raise
         heads, last = fitting_heads(known)
         device = self._members.chain.own.device
@@ -201,24 +235,54 @@ class CatalogHandlers(Component):
             offered=self._offers.pages,
             has_other_writers=self._members.has_had_other_computers(),
             clock_lead=await self._clocks.find_lead(),
-            needs_quorum=self._config.needs_quorum,
+            needs_quorum=needs_quorum,
             missing=missing,
         ), ()
 
+    async def _begin_transaction(self, session: Session, message: c.TakeHeadLock, *, needs_quorum: bool) -> list[Head]:
+        """Decide how the next commit is published, and return the catalog heads on which it builds."""
+
+        def begin(transaction: _Transaction) -> None:
+            if self.head_lock.held_by(session) and not message.is_rehearsal:
+                self._transaction = transaction
+
+        listed = self._servers.listed()
+        if needs_quorum and listed.can_vote and self._servers.others(listed) and not message.is_rehearsal:
+            ballot, heads = await self._prepare(message.failures, may_be_known=True)
+            begin(_Transaction(needs_quorum, ballot, message.failures))
+            return heads
+        begin(_Transaction(needs_quorum))
+        return await self._rounds.read_heads() if needs_quorum else self._members.own_heads()
+
+    async def _prepare(self, failures: int, *, may_be_known: bool) -> tuple[Ballot, list[Head]]:
+        """Win a ballot. This decides an undecided head of this node, which is then either committed or withdrawn."""
+        request = self._offers.undecided
+        prepared = await self._proposer.prepare(failures)
+        if request is not None and self._offers.undecided is request:
+            if self._offers.confirmed[request.head]:
+                raise DiskError("An earlier change cannot be saved.", "Check the data directory's disk.")
+            await self._offers.withdraw(request, may_be_known=may_be_known)
+        return prepared
+
     async def _free_head_lock(self, session: Session, message: c.FreeHeadLock, payload: memoryview) -> Answer:
-        self.head_lock.free(session)
+        self.closed(session)
         return Done(), ()
 
     async def _publish_head(self, session: Session, message: c.PublishHead, payload: memoryview) -> Answer:
         head = self._parse_head(message.head)
         if head.owner != self._config.owner or head.device != self._members.chain.own.device:
             raise RefusedError("This node publishes only its own heads.")
-        if not self.head_lock.held_by(session):
+        transaction = self._transaction
+        if transaction is None or not self.head_lock.held_by(session):
             raise RefusedError("A command must hold the head lock to publish a head.", "Run the command again.")
         self.publishing += 1
         try:
-            if self._config.needs_quorum and self._quorum.other_hosts():
-                told = await self._publish_to_quorum(head, message)
+            if transaction.ballot is not None:
+                await self._have_chosen(head, message, transaction.ballot, transaction.failures)
+                told = await self._publish_to_quorum(head)
+            elif transaction.needs_quorum and self._servers.others(self._servers.listed()):
+                await self._commit_head(head, message)
+                told = await self._publish_to_quorum(head)
             elif message.needs_target:
                 await self._offer_to_targets(head, message)
                 # The head is still sent to other nodes, because a member may have joined meanwhile.
@@ -244,15 +308,36 @@ class CatalogHandlers(Component):
     def _news_of(self, head: Head) -> Sync:
         return replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)
 
-    async def _publish_to_quorum(self, head: Head, request: c.PublishHead) -> int:
-        """Commit a new catalog head, and wait until a quorum has it; return how many other nodes have it.
+    async def _have_chosen(self, head: Head, request: c.PublishHead, ballot: Ballot, failures: int) -> None:
+        """Commit a new catalog head once a majority of the servers has chosen it.
 
-        The head is never withdrawn, because another host may have shown it to a request that was then acknowledged.
+        Raises `OutbidError` if the head will never be chosen. After any other error, it still may be.
         """
-        await self._commit_head(head, request)
-        hosts, copies = self._quorum.other_hosts(), self._members.roster.copy_rule(self._config.owner).usual
+        # A ballot has one final proposal, so a second commit under the same lock is refused.
+        self._transaction = None
+        await self._offers.begin(request)
+        try:
+            await self._proposer.choose(Proposal(ballot, is_final=True, head=head.signed))
+            if self._offers.undecided is request:
+                await self._prepare(failures, may_be_known=False)
+        except CapsaError:
+            with suppress_and_log(CapsaError, reason="The puts stay open, and expire later."):
+                await self._on_disk(self._state.claims.suspend, request.closes)
+            raise
+        if self._offers.withdrawn == head.signed:
+            raise OutbidError("Another host has changed the files at the same time.", "Try again.")
+
+    async def _publish_to_quorum(self, head: Head) -> int:
+        """Wait until a quorum has a committed catalog head, and return how many other nodes have it."""
+        hosts = self._servers.others(self._servers.listed())
+
+        async def tell_hosts() -> int:
+            await self._rounds.publish(head)
+            self._proposer.end_turn()
+            return await self._rounds.count_copies(head, wanted=self._members.copy_rule(self._config.owner).usual)
+
         async with flat_task_group() as group:
-            to_hosts = group.create_task(self._quorum.publish(head, wanted=copies))
+            to_hosts = group.create_task(tell_hosts())
             to_others = group.create_task(self._gossiper.spread(self._news_of(head), besides=hosts))
         return to_hosts.result() + to_others.result()
 
@@ -301,15 +386,26 @@ class CatalogHandlers(Component):
         return HeldOnTarget(is_held=True), ()
 
     async def _publish_undecided(self) -> None:
-        """Commit a catalog head whose publication was interrupted, if another node has since confirmed storing it."""
+        """Commit this node's undecided catalog head, if another node has confirmed it or the servers have chosen it."""
+        offers = self._offers
+        if not any(offers.confirmed.values()):
+            return
         async with self._deciding:
-            if (request := self._offers.undecided) and self._offers.confirmed[request.head]:
-                self._offers.undecided = None
-                if (head := self._parse_head(request.head)).device == self._members.chain.own.device:
-                    # The commit fails if the head's claims were abandoned or the disk is full. The head then stays
-                    # withdrawn.
-                    with suppress_and_log(CapsaError, reason="No command was told that this head is committed."):
-                        await self._commit_head(head, request)
+            # A commit without a vote decides its own offer, and supersedes an earlier one.
+            if self._transaction is not None and self._transaction.ballot is None:
+                return
+            if (request := offers.undecided) is None or not offers.confirmed[request.head]:
+                return
+            if (head := self._parse_head(request.head)).device != self._members.chain.own.device:
+                await offers.withdraw(request)
+                return
+            with suppress_and_log(CapsaError, reason="The head stays undecided, and the next request tries again."):
+                try:
+                    await self._commit_head(head, request)
+                except ChangedError:
+                    # Another server has seen this commit, and has already removed one of its files.
+                    remaining = await self._on_disk(self._state.claims.in_progress, request.closes)
+                    await self._commit_head(head, replace(request, closes=tuple(sorted(remaining))))
 
     async def _tell_chain(self, session: Session, message: TellChain, payload: memoryview) -> Answer:
         own = self._members.chain.own

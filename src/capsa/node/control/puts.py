@@ -240,8 +240,13 @@ class PutHandlers(Component):
         return Done(), ()
 
     async def _stale_puts(self, session: Session, message: c.StalePuts, payload: memoryview) -> Answer:
+        # A put that has failed may still be committed, as long as its catalog head is undecided.
+        undecided = self._members.offers.undecided
         if message.claims:
-            return c.PutsStale(tuple(await self._on_disk(self._claims.hand_out, message.claims))), ()
+            claims = sorted(set(message.claims).difference(undecided.closes if undecided else ()))
+            return c.PutsStale(tuple(await self._on_disk(self._claims.hand_out, claims))), ()
+        if undecided:
+            return c.PutsStale(()), ()
         now = self._clock.now()
         before = now - self._timing.pending
         # Running puts get the current time, so that they do not seem stale if the clock was set forward meanwhile.

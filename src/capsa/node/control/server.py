@@ -137,7 +137,7 @@ class CommandHandlers(Component):
             **TargetBinHandlers(targets).handlers,
             **TargetDrillHandlers(context, targets).handlers,
             **peers.publications.handlers,
-            **peers.quorum.handlers,
+            **peers.rounds.handlers,
             **(peers.mapper.handlers if peers.mapper else {DescribeRouter: self._describe_unused_router}),
             **maintenance.collector.handlers,
             **replication.rebalancer.handlers,
@@ -168,7 +168,7 @@ class CommandHandlers(Component):
 
     def closed(self, session: Session) -> None:
         """Release the locks and jobs of a command whose session has ended."""
-        self._catalog.head_lock.free(session)
+        self._catalog.closed(session)
         self._puts.closed(session)
         self._targets.closed(session)
 
@@ -222,7 +222,7 @@ class CommandHandlers(Component):
             is_caught_up=members.admitted and gossiper.is_caught_up,
             other_hosts=len(members.other_computers()),
             alive_nodes=sum(view.state is NodeState.ALIVE for view in members.views()),
-            lacks_quorum=self._peers.quorum.find_fault() is not None,
+            lacks_quorum=self._peers.servers.find_fault() is not None,
         ), ()
 
     async def _describe_unused_router(self, session: Session, message: DescribeRouter, payload: memoryview) -> Answer:

@@ -118,8 +118,9 @@ class StatusHandlers(Component):
             shortest_bin=peers.features.shortest_bin(holders),
             bucket=await self._describe_bucket(failure),
             stalled=name_nodes(peers.members, peers.disks.stalled()),
-            quorum_fault=fault.message if (fault := peers.quorum.find_fault()) else "",
-            exempt_hosts=name_nodes(peers.members, peers.quorum.find_exempt_hosts()),
+            quorum_fault=fault.message if (fault := peers.servers.find_fault()) else "",
+            exempt_hosts=name_nodes(peers.members, peers.servers.find_exempt()),
+            unupgraded_hosts=name_nodes(peers.members, peers.servers.find_outdated()),
         ), ()
 
     async def _without_space(self) -> set[NodeId]:

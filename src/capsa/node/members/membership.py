@@ -96,6 +96,7 @@ class Members(Component):
         self._orders: tuple[set[NodeId], NodeRankings] | None = None
         self._unsaved: list[Learned] = []
         self._being_saved: list[Learned] = []
+        self._unsaved_values: dict[str, bytes] = {}
         self._outdone = deque[bytes](maxlen=_OUTDONE_MAX)
         """The digests of the owner's superseded catalog heads that are still in `state.db`, oldest first."""
         self._floors = SequenceFloors()
@@ -530,6 +531,10 @@ class Members(Component):
             replaced=tuple(head for head in learned.replaced if head.digest not in unsaved),
         )
 
+    def save_soon(self, key: str, value: bytes) -> None:
+        """Have the next `save` store a value in `state.db`, in one transaction with the gossip that is known now."""
+        self._unsaved_values[key] = value
+
     async def save(self) -> None:
         """Wait until all known gossip is saved, because this node's replies rely on that.
 
@@ -537,17 +542,19 @@ class Members(Component):
         """
         async with self._saving:
             self._being_saved, self._unsaved = self._unsaved, []
+            values, self._unsaved_values = self._unsaved_values, {}
             try:
-                if (owed := _joined(self._being_saved)) or owed.gone:
-                    await self._store(owed)
+                if (owed := _joined(self._being_saved)) or owed.gone or values:
+                    await self._store(owed, values)
             except BaseException:
                 self._unsaved[:0] = self._being_saved
+                self._unsaved_values = values | self._unsaved_values
                 raise
             finally:
                 self._being_saved = []
 
-    async def _store(self, learned: Learned) -> None:
-        """Write new gossip values to `state.db`, and delete the superseded ones.
+    async def _store(self, learned: Learned, values: Mapping[str, bytes]) -> None:
+        """Write new gossip and the `values` of `save_soon` to `state.db`, and delete the superseded ones.
 
         Values in unknown formats are stored with the statements. The owner's old catalog heads go in batches.
         """
@@ -556,8 +563,13 @@ class Members(Component):
         heads = [(head.digest, head.signed) for head in learned.heads]
         replaced = (head.digest for head in learned.replaced if head.owner != self._config.owner)
         gone = [digest for digest in (*learned.gone, *replaced) if not self.gossip.keeps(digest)]
-        learnt = self._with_head_history(learned.heads, self._state.learnt)
-        await self._on_disk(learnt, statements, records, heads, self._floors.sequences, gone)
+        floors = self._floors.sequences
+
+        def write() -> None:
+            self._state.learnt(statements, records, heads, floors, gone)
+            self._state.change_values(values, ())
+
+        await self._on_disk(self._with_head_history(learned.heads, write))
 
     def _with_head_history[**P](self, heads: Sequence[Head], write: Callable[P, None]) -> Callable[P, None]:
         """Wrap a database write so that its transaction also adds the newest of `heads` to the catalog history.

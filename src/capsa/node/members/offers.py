@@ -11,6 +11,9 @@ A write that promises a remote copy must not be visible while only this computer
 Until an offered head is committed, every transaction begins by *superseding* it: it signs the unchanged catalog with a
 higher sequence number.
 
+Servers offer every head for a vote instead (`capsa.node.quorum.proposer`). Nobody commits or echoes such a head before
+it is chosen. It stays undecided until then, or until a later ballot has buried it, and is withdrawn only in that case.
+
 A head whose request sets `needs_target` is offered to targets instead (`capsa.node.targets.writes`). If the node stops
 meanwhile, the head counts as withdrawn, and the next update replaces any target state that contains it.
 """
@@ -23,6 +26,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.control.commands import PublishHead
+from capsa.core.encoding import encode
 from capsa.core.messages import Sync
 from capsa.node.context import Component, NodeContext
 
@@ -47,6 +51,9 @@ class OfferedHeads(Component):
         self.confirmed: dict[bytes, bool] = {}
         """For each uncommitted catalog head (root pointer), whether another node has confirmed storing it."""
         self.undecided: PublishHead | None = None
+        """The catalog update that is committed as soon as it is confirmed. Its claims must not be released."""
+        self.withdrawn = b""
+        """The signed head that this node will never commit, until a later head supersedes it; empty if none."""
         self.pages: tuple[bytes, ...] = ()
         """The ids of the claims (pins) on the catalog blocks that the last uncommitted catalog update wrote."""
         self.to_targets: PublishHead | None = None
@@ -60,10 +67,20 @@ class OfferedHeads(Component):
     async def begin(self, request: PublishHead) -> None:
         """Record that a catalog update awaits confirmation of a remote copy, before the update is sent out.
 
-        The record is durable, so that a restart does not mistake the update for committed.
+        The record is durable, so that a restart does not mistake the update for committed. Raises `ChangedError` if
+        one of its puts was cancelled, because the update could then not be committed.
         """
-        await self._save_value(OFFER, offer := _Offer(request))
-        self._watch(offer)
+
+        def save() -> None:
+            self._state.claims.check_publishable(request.closes)
+            self._state.set_value(OFFER, encode(_Offer(request)))
+
+        self._watch(_Offer(request))
+        try:
+            await self._on_disk(save)
+        except BaseException:
+            self._watch(_Offer(request, is_withdrawn=True))
+            raise
 
     async def withdraw(self, request: PublishHead, *, may_be_known: bool = True) -> None:
         """Abandon an uncommitted catalog update, because no remote copy of it was confirmed.
@@ -79,11 +96,14 @@ class OfferedHeads(Component):
     def _watch(self, offer: _Offer) -> None:
         self.confirmed[offer.request.head] = False
         self.undecided = None if offer.is_withdrawn or offer.request.needs_target else offer.request
-        self.pages = offer.request.written
+        self.withdrawn = offer.request.head if offer.is_withdrawn else b""
+        # The records of a snapshot are written like pages, but the next attempt commits them under the same claims.
+        pages = (claim for claim in offer.request.written if claim not in offer.request.closes)
+        self.pages = tuple(pages) or self.pages
 
     def clear(self) -> None:
         """Stop tracking the catalog updates that awaited confirmation, because a newer update has been committed."""
-        self.confirmed, self.undecided, self.pages = {}, None, ()
+        self.confirmed, self.undecided, self.withdrawn, self.pages = {}, None, b"", ()
 
     def intercept(self, sync: Sync) -> Sync:
         """Note which of this node's uncommitted catalog updates a peer has stored, judging by its gossip message.

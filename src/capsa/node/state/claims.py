@@ -265,14 +265,9 @@ class ClaimRecords:
         claims that it adds, `withheld` the releases to send once it is replicated, and `change` its new and replaced
         catalog pages.
 
-        Raises `ChangedError` if another command has finished or cancelled the upload of an added claim, because its
-        blocks would not be kept.
+        Raises like `check_publishable`.
         """
-        if self.database.among(_GONE, recorded, _DUE):
-            raise ChangedError(
-                "Another command on this computer has finished or cancelled one of these puts.",
-                "Run the command again.",
-            )
+        self.check_publishable(recorded)
         self._close(recorded)
         self.keep(recorded)
         for note in withheld:
@@ -280,6 +275,17 @@ class ClaimRecords:
             self.end(note.claims)
         if change is not None:
             self._change_pages(head, change)
+
+    def check_publishable(self, claims: Sequence[bytes]) -> None:
+        """Raise `ChangedError` if another command has finished or cancelled one of these puts.
+
+        Its blocks would not be kept.
+        """
+        if self.database.among(_GONE, claims, _DUE):
+            raise ChangedError(
+                "Another command on this computer has finished or cancelled one of these puts.",
+                "Run the command again.",
+            )
 
     # --- catalog pages
 

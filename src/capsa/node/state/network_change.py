@@ -56,6 +56,7 @@ _VALUES_OF_THE_NETWORK: Final = (
     "removed elsewhere ",
     "share due",
     "standings",
+    "vote",
 )
 """The beginnings of the `state.db` keys whose values describe the network's other nodes, or contain its signatures."""
 _COLUMNS_WITH_PARTS: Final = (("parts", "digest"), ("short", "part"), ("target_parts", "part"))

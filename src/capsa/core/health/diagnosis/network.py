@@ -10,12 +10,12 @@ from msgspec import Struct
 from capsa.advice import Advice, Hint, advise, at_terminal
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.control.status import MISPLACED, StatusReply
-from capsa.core.gossip.quorum import advise_on_missing_quorum
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.home import listed
 from capsa.core.health.space import SEE_USAGE
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import NamedNode
+from capsa.core.quorum.faults import advise_on_missing_quorum
 from capsa.core.text.quantities import count_of
 from capsa.core.text.upgrades import UPGRADE_HINT, describe_outdated
 
@@ -372,8 +372,8 @@ def check_gaps(gaps: Sequence[Gap]) -> list[Finding]:
     return [Finding("file list", Level.ERROR, told.message, told.advice, {"devices": list(told.devices)})]
 
 
-def check_quorum(fault: str, exempt_hosts: Sequence[str]) -> list[Finding]:
-    """Report a missing quorum, and the hosts that require none although others do.
+def check_quorum(fault: str, exempt_hosts: Sequence[str], unupgraded_hosts: Sequence[str]) -> list[Finding]:
+    """Report a missing quorum, the hosts that require none although others do, and those that cannot vote yet.
 
     `fault` says why there is no quorum, and is empty if there is one.
     """
@@ -381,6 +381,13 @@ def check_quorum(fault: str, exempt_hosts: Sequence[str]) -> list[Finding]:
     if exempt_hosts:
         message = f"Reads may be stale, because some of your hosts require a quorum, but not {listed(exempt_hosts)}."
         advice = 'Set consistency = "quorum" in capsa.toml there, and restart the node.'
+        findings.append(Finding("consistency", Level.WARNING, message, advice))
+    if unupgraded_hosts:
+        message = (
+            f"Until capsa is upgraded on {listed(unupgraded_hosts)}, requests may behave as in release 0.6.0, where "
+            "two hosts can both win a conditional write."
+        )
+        advice = "Upgrade capsa there and restart the node, or revoke a computer that is gone."
         findings.append(Finding("consistency", Level.WARNING, message, advice))
     return findings
 

@@ -36,8 +36,8 @@ from msgspec.structs import replace
 from capsa.api.members.revoke import Revocation, revoke
 from capsa.api.members.roster import has_other_nodes
 from capsa.api.members.rotation import Rotation
-from capsa.core.gossip.quorum import advise_on_missing_quorum
 from capsa.core.members.names import ID_SHOWN
+from capsa.core.quorum.faults import advise_on_missing_quorum
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import show_moment
 from capsa.errors import NoQuorumError, RefusedError, UsageError

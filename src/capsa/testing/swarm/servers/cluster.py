@@ -39,7 +39,7 @@ _QUICK: Final = replace(
     TIMING, tick=TICK_SECONDS, sync=60.0, replicate=8.0, dial_retry=4.0, dial_retry_max=8.0, confirm_returned=3.0
 )
 _HASTY: Final = replace(_QUICK, repair_after=1.0)
-_SHARED_SETTINGS: Final = ("timing", "segment_size", "preallocation", "needs_quorum", "offload_when_full", "capacity")
+_SHARED_SETTINGS: Final = ("timing", "segment_size", "preallocation", "is_server", "offload_when_full", "capacity")
 _SMALL_DISK_SIZE: Final = 20_000_000
 SMALL_CAPACITY: Final = _SMALL_DISK_SIZE // 2
 """A capacity that suits the disks of `set_free_space`, because a node announces its free space in steps of this."""
@@ -147,8 +147,8 @@ class Servers(Machines):
         return home
 
     async def require_quorum(self) -> None:
-        """Give each node the setting `consistency = "quorum"`, in a rolling restart."""
-        await self._restart_with(needs_quorum=True)
+        """Make each node a server, in a rolling restart."""
+        await self._restart_with(is_server=True)
 
     async def offload_when_full(self) -> None:
         """Give each node the setting `offload_when_full`, in a rolling restart."""

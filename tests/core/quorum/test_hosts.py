@@ -6,7 +6,7 @@ from itertools import combinations, product
 
 import pytest
 
-from capsa.core.gossip.quorum import NO_HOSTS, HostSet, is_quorum
+from capsa.core.quorum.hosts import NO_HOSTS, HostSet, is_quorum
 
 
 def ids(letters):
