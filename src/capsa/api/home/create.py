@@ -45,18 +45,18 @@ from capsa.core.keystore.key_file import SALT_SIZE, SealedKeystore, check_new_pa
 from capsa.core.members import statements
 from capsa.core.members.cards import ContactCard, Invite, parse_invite
 from capsa.core.members.roster import Roster
-from capsa.core.signatures import encode_signed
-from capsa.core.snapshots.selector import ID_SHOWN
-from capsa.core.text.quantities import count_of
-from capsa.core.text.quantities import join as join_words
-from capsa.core.text.times import show_moment
-from capsa.core.text.upgrades import (
+from capsa.core.members.upgrades import (
     JOIN_AFTER_UPGRADE_HINT,
     OUTDATED_INVITER,
     UPGRADE_HINT,
     advise_on_outdated,
     describe_outdated,
 )
+from capsa.core.signatures import encode_signed
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.quantities import count_of
+from capsa.core.text.quantities import join as join_words
+from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 from capsa.platform.status import is_directory, is_symbolic_link
 from capsa.runtime import Lane

@@ -9,9 +9,9 @@ from typing import Final
 from capsa.api.runtime import SystemEntropy
 from capsa.core.members.cards import ContactCard
 from capsa.core.members.features import is_supported
+from capsa.core.members.upgrades import JOIN_AFTER_UPGRADE_HINT, OUTDATED_INVITER
 from capsa.core.messages import Hello, Message, Request
 from capsa.core.peers.relays import is_relayed
-from capsa.core.text.upgrades import JOIN_AFTER_UPGRADE_HINT, OUTDATED_INVITER
 from capsa.errors import CapsaError, RefusedError, UnknownKindError
 from capsa.net.dialler import race
 from capsa.net.identity import Peer

@@ -30,10 +30,10 @@ from capsa.core.control.visits import ListOnlineNodes, Presence
 from capsa.core.files.restore_paths import PART_SUFFIX, Selection
 from capsa.core.ids import block_id, format_id
 from capsa.core.members.named_nodes import NamedNode
+from capsa.core.members.upgrades import advise_on_outdated
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
-from capsa.core.text.upgrades import advise_on_outdated
 from capsa.errors import (
     IncompleteError,
     LostConnectionError,

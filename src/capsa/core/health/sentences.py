@@ -18,10 +18,10 @@ from capsa.core.health.files import FileFacts, FileJudgment, Safety, Situation
 from capsa.core.health.space import SEE_USAGE
 from capsa.core.health.targets import Extent, Place, advise_check, advise_other_disk, name_with_times, verb_to_connect
 from capsa.core.ids import format_id
+from capsa.core.members.upgrades import UPGRADE_HINT
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.core.text.times import WEEKDAYS, moment, tell_date, tell_since
-from capsa.core.text.upgrades import UPGRADE_HINT
 
 _NAMED_MAX: Final = 3
 _PLURALS: Final = {"is": "are", "has": "have"}

@@ -11,7 +11,7 @@ from typing import Final
 
 from capsa.api.home.connection import SETTLE_SECONDS, CommandContext, connect_home
 from capsa.api.publications.renewal import renewing
-from capsa.core.text.upgrades import advise_on_outdated
+from capsa.core.members.upgrades import advise_on_outdated
 from capsa.errors import HomeInUseError
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.keys.passphrases import CommandUnlocker

@@ -16,9 +16,9 @@ from weakref import WeakSet
 
 from capsa.core.batches import BlockBatch, batched, unpack
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
+from capsa.core.members.upgrades import advise_on_outdated
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Find, Get, GetSeveral, GotSeveral
 from capsa.core.text.quantities import join
-from capsa.core.text.upgrades import advise_on_outdated
 from capsa.core.wire.frames import SHORT_SIZE_MAX
 from capsa.errors import (
     CapsaError,

@@ -16,8 +16,8 @@ from capsa.core.health.diagnosis.home import listed
 from capsa.core.health.space import SEE_USAGE
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import NamedNode
+from capsa.core.members.upgrades import UPGRADE_HINT, describe_outdated
 from capsa.core.text.quantities import count_of
-from capsa.core.text.upgrades import UPGRADE_HINT, describe_outdated
 
 _ADDRESSES = "addresses"
 _PEERS = "peers"
