@@ -115,6 +115,8 @@ class HeldLock(Struct, frozen=True):
     """The device id under which the next commit is signed."""
     ended_chains: Sequence[bytes]
     """The device ids that this computer has abandoned after forks."""
+    failures: int
+    """How often the transaction has been run before, and was outbid."""
 
 
 class PiggybackedFiles(Protocol):
@@ -254,7 +256,7 @@ class Recorder:
             if taken.needs_quorum:
                 before.check_current()
             reply = await self.link.ask(TellChain())
-            yield HeldLock(session, taken, before, NodeId(reply.device), reply.ended)
+            yield HeldLock(session, taken, before, NodeId(reply.device), reply.ended, request.failures)
         finally:
             # If the connection is lost, the node frees the lock by itself.
             with suppress(LostConnectionError):
@@ -329,6 +331,7 @@ class CatalogTransaction:
         self._recorder = recorder
         self._taken = lock.taken
         self._session = lock.session
+        self._failures = lock.failures
         self.entries: list[Entry] = []
         self.ended: list[ClaimId] = []
         """The claims to release as soon as another node has the new catalog head.
@@ -539,6 +542,11 @@ class CatalogTransaction:
                 await recorder.release([page.claim for page in written])
                 raise
             needs_target = True
+        elif self._taken.needs_quorum and lacks_remote_copy(owner.copies, copies) and not self._failures:
+            # No server could read the catalog while this one is away. A second attempt finds out whether it is cut off.
+            # If the others are only full, that attempt goes ahead, because it may be the removal that frees space.
+            await recorder.release([page.claim for page in update.pages])
+            raise OutbidError("No other host has taken the change.", "Try again.")
         complete = copies > owner.copies and self._builds_on_complete
         claims = list(self.ended)
         # Until the new catalog has all its copies, other computers may fall back to an earlier head, which still needs

@@ -58,6 +58,7 @@ class Invariant(StrEnum):
     RECOVERY_SALVAGES = "damage on a target costs a recovery only the damaged blocks"
     MOVES_WHOLLY = "a change of networks takes place wholly or not at all, and keeps all files and snapshots"
     NODES_AGREE = "computers of one owner that reach each other report the same"
+    ONE_REGISTER = "on servers, each name behaves like one register"
     SILENCE_TOLD = "a computer names those that it cannot reach"
     CONFLICTS_TOLD = "exactly the versions that no later writer has seen are in conflict"
     INDEX_REBUILT = "the index is what the segments say"

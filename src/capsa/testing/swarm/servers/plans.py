@@ -37,6 +37,9 @@ class QuorumEvent(StrEnum):
     HANG = "let a disk hang under a quorum"
     ADD = "add a host under a quorum"
     REVOKE = "revoke a host under a quorum"
+    RESTORE = "restore a host from a backup under a quorum"
+    CLOCK = "let a clock jump under a quorum"
+    CUT = "cut a host off in the middle of a commit"
 
 
 class GrowthEvent(StrEnum):
@@ -111,7 +114,7 @@ def draw_servers(seed: int) -> ServersPlan:
 
 
 def _draw_quorum_events(rng: random.Random) -> tuple[QuorumEvent, ...]:
-    weights = {**dict.fromkeys(QuorumEvent, 1), QuorumEvent.SPLIT: 4, QuorumEvent.POWER: 2}
+    weights = {**dict.fromkeys(QuorumEvent, 1), QuorumEvent.SPLIT: 4, QuorumEvent.POWER: 2, QuorumEvent.CUT: 4}
     return tuple(rng.choices(list(weights), list(weights.values()), k=rng.randint(5, 9)))
 
 

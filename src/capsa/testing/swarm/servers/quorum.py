@@ -1,49 +1,38 @@
-"""The last phase of some runs: clients never pause while a cluster with a quorum fails, grows and shrinks."""
+"""The last phase of some runs: clients keep working while a cluster with a quorum fails, grows and shrinks."""
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final
 
-from msgspec import Struct, field
-
-from capsa.api.files.remove import remove
-from capsa.api.home.connection import CommandContext
 from capsa.api.members.revoke import revoke
-from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.ids import format_id
-from capsa.errors import CapsaError, NotFoundError
+from capsa.errors import NotFoundError
 from capsa.runtime import TaskGroup
+from capsa.testing.linearizability import ABSENT
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.swarm.servers.plans import QuorumEvent
+from capsa.testing.swarm.servers.programs import BUCKET, Programs
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.world.members import Content
+from capsa.testing.world.disk import SimDisk
+from capsa.testing.world.inspection import copy_disk
 
-_PATHS: Final = ("quorum/x", "quorum/y")
-_ABSENT: Final = 0
-"""The value of a path without a version. Any other value is the size of the version that one write has stored."""
-_PAUSE_SECONDS_MAX: Final = 6.0
+_PLAIN: Final = f"{BUCKET}/plain"
+_COUNTER: Final = f"{BUCKET}/counter"
+_LOCK: Final = f"{BUCKET}/lock"
+_RIVALS: Final = 2
+_COMMIT_SECONDS: Final = 0.1
+"""About how long the request of a program takes on a healthy cluster."""
+_CLOCK_JUMP_SECONDS: Final = 3600.0
 _EVENT_SECONDS: Final = (0.0, 0.0, 1.0, 8.0, 30.0)
 """The choices for the time between two events. Most are too short for the hosts to notice the first event."""
 
 
-class Register(Struct):
-    """What a read may return for a path that one client changes, one request after another."""
-
-    acknowledged: int = _ABSENT
-    failed: set[int] = field(default_factory=set)
-    """The values of failed writes, which may take effect at any time."""
-    writes: int = 0
-
-    def allows(self, value: int) -> bool:
-        return value == self.acknowledged or value in self.failed
-
-
 class QuorumTrial:
-    """Checks that no read is older than an acknowledged write or deletion, whatever happens to the hosts."""
+    """Checks that each name behaves like one register, whatever happens to the hosts."""
 
     def __init__(self, servers: Servers, done: Counter[str]) -> None:
         self._servers = servers
@@ -53,31 +42,38 @@ class QuorumTrial:
         """The host whose address added hosts know. It is never revoked, so that they can find the network."""
         self._hosts = list(servers.homes)
         """The hosts that are not revoked. Clients use the revoked hosts too."""
-        self._registers = {path: Register() for path in _PATHS}
-        self._is_over = False
+        self._programs = Programs(servers, done)
+        self._backups: dict[str, SimDisk] = {}
+        self._may_lose_host = True
+        """Whether no host was revoked or restored yet. A second loss could take the last copy of a catalog page."""
 
     async def run(self, events: Sequence[QuorumEvent]) -> None:
-        """Turn the setting on, and run the clients through the events; raise a `ViolationError` for a wrong answer."""
+        """Make the nodes servers, and run clients through the events; raise a `ViolationError` for a wrong answer."""
         servers = self._servers
         await servers.require_quorum()
+        self._backups = {home: copy_disk(servers.world, servers.host(home).disk) for home in servers.homes}
         async with TaskGroup() as group:
-            for path in _PATHS:
-                group.create_task(self._be_client(path))
             try:
                 for event in events:
+                    # Some requests are under way at each event, and others begin before the next one.
+                    self._begin_requests(group)
+                    await asyncio.sleep(self._rng.uniform(0.0, 2 * _COMMIT_SECONDS))
                     servers.world.trace.note("act", event)
                     await self._let_happen(event)
                     self._done[event] += 1
                     await asyncio.sleep(self._rng.choice(_EVENT_SECONDS))
+                self._begin_requests(group)
             finally:
-                self._is_over = True
                 for home in servers.sick:
                     servers.end_disk_fault(home)
         await self._heal()
         for home in self._hosts:
-            for path in _PATHS:
-                if not (await self._read(home, path) and await self._write(home, path)):
+            for name in (_PLAIN, _COUNTER, _LOCK):
+                is_read = await self._programs.read(home, name)
+                if not is_read or (await self._programs.write(home, name)).is_open:
+                    self._programs.check()
                     violated(Invariant.CAN_PUT, f"{home} has no quorum after healing")
+        self._programs.check()
 
     async def _let_happen(self, event: QuorumEvent) -> None:
         servers, home = self._servers, self._rng.choice(self._hosts)
@@ -95,8 +91,42 @@ class QuorumTrial:
             case QuorumEvent.ADD:
                 self._hosts.append(servers.add_host(via=self._introducer))
                 servers.split(*servers.cut_off)
-            case QuorumEvent.REVOKE if home != self._introducer and len(self._hosts) == len(servers.homes):
+            case QuorumEvent.REVOKE if home != self._introducer and self._may_lose_host:
                 await self._revoke(home)
+            case QuorumEvent.RESTORE if home in self._backups and self._may_lose_host:
+                await self._restore(home)
+            case QuorumEvent.CLOCK:
+                servers.host(home).clock.offset = self._rng.uniform(-_CLOCK_JUMP_SECONDS, _CLOCK_JUMP_SECONDS)
+            case QuorumEvent.CUT:
+                await self._cut_in_commit(home)
+
+    async def _cut_in_commit(self, home: str) -> None:
+        """Let a write fail at a random step, change its name on another host, and reconnect the first host."""
+        servers, programs = self._servers, self._programs
+        servers.split()
+        await servers.settle()
+        await programs.delete(home, _PLAIN)
+        async with TaskGroup() as group:
+            group.create_task(programs.write(home, _PLAIN))
+            await asyncio.sleep(self._rng.uniform(0.0, _COMMIT_SECONDS))
+            servers.split(home)
+        other = self._rng.choice([one for one in self._hosts if one != home])
+        await self._rng.choice((programs.delete, programs.delete, programs.write))(other, _PLAIN)
+        servers.split()
+        await servers.settle()
+        await programs.write(home, _COUNTER)
+        await programs.read(other, _PLAIN)
+
+    async def _restore(self, home: str) -> None:
+        """Give a host the data directory that it had before the first request."""
+        servers = self._servers
+        self._may_lose_host = False
+        servers.end_disk_fault(home)
+        await servers.cut_power(home)
+        servers.host(home).disk = self._backups[home]
+        servers.host(home).disk.has_journals = False
+        servers.grid.change(home, identify_files=lambda: b"restored")
+        servers.start(home)
 
     async def _revoke(self, home: str) -> None:
         """Revoke one host at another, whether or not a majority hears of it."""
@@ -108,6 +138,7 @@ class QuorumTrial:
         # The revoking host may not have heard of an added host yet.
         if not isinstance(outcome, NotFoundError):
             self._hosts.remove(home)
+            self._may_lose_host = False
 
     async def _heal(self) -> None:
         servers = self._servers
@@ -119,49 +150,31 @@ class QuorumTrial:
         await servers.settle()
         await servers.settle()
 
-    async def _be_client(self, path: str) -> None:
-        while not self._is_over:
-            request = self._rng.choice((self._read, self._read, self._write, self._write, self._delete))
-            is_answered = await request(self._rng.choice(self._servers.homes), path)
-            self._done["request with a quorum" if is_answered else "request without a quorum"] += 1
-            await asyncio.sleep(self._rng.uniform(0.0, _PAUSE_SECONDS_MAX))
+    def _begin_requests(self, group: TaskGroup) -> None:
+        """Let rivals begin the same work at nearly the same time."""
 
-    async def _read(self, home: str, path: str) -> bool:
-        async def read(connection: CommandContext) -> int:
-            current = (await (await connection.contents()).look_up(path)).current
-            return _ABSENT if current is None else current.size
+        async def begin_soon(client: Callable[[], Awaitable[None]]) -> None:
+            await asyncio.sleep(self._rng.uniform(0.0, _COMMIT_SECONDS / 4))
+            await client()
 
-        value = await self._servers.try_command(home, read)
-        if isinstance(value, int) and not (register := self._registers[path]).allows(value):
-            violated(Invariant.READS_BACK, f"{home} reads {value} from {path}, after {register}")
-        return isinstance(value, int)
+        for client in (self._change_plainly, self._increment, self._take_lock) * _RIVALS:
+            group.create_task(begin_soon(client))
 
-    async def _write(self, home: str, path: str) -> bool:
-        register = self._registers[path]
-        register.writes += 1
-        data = self._rng.randbytes(register.writes)
+    def _any_host(self) -> str:
+        return self._rng.choice(self._servers.homes)
 
-        async def write(connection: CommandContext) -> bool:
-            job = Job(path, partial(Content, data), len(data))
-            [stored] = [one async for one in connection.files().put([job], PutOptions(new_version=True))]
-            return stored.error is None
+    async def _change_plainly(self) -> None:
+        programs = self._programs
+        requests = programs.read, programs.read, programs.write, programs.put, programs.delete, programs.remove
+        await self._rng.choice(requests)(self._any_host(), _PLAIN)
 
-        if await self._servers.try_command(home, write) is not True:
-            register.failed.add(len(data))
-            return False
-        register.acknowledged = len(data)
-        # A failed deletion removes only the versions that it has seen.
-        register.failed.discard(_ABSENT)
-        return True
+    async def _increment(self) -> None:
+        """Read an object, and replace it with `If-Match`."""
+        if (read := await self._programs.read(self._any_host(), _COUNTER)) is not None:
+            await self._programs.write(self._any_host(), _COUNTER, read.expects)
 
-    async def _delete(self, home: str, path: str) -> bool:
-        register = self._registers[path]
-        outcome = await self._servers.try_command(
-            home, lambda connection: remove(connection, path, version=None, recursive=False, expected=None)
-        )
-        # S3 acknowledges the deletion of an object that does not exist.
-        if outcome is None or (isinstance(outcome, CapsaError) and not isinstance(outcome, NotFoundError)):
-            register.failed.add(_ABSENT)
-            return False
-        register.acknowledged = _ABSENT
-        return True
+    async def _take_lock(self) -> None:
+        """Create an object with `If-None-Match`, and delete it with `If-Match`, whoever holds it."""
+        await self._programs.write(self._any_host(), _LOCK, ABSENT)
+        if (read := await self._programs.read(self._any_host(), _LOCK)) is not None and read.expects is not ABSENT:
+            await self._programs.delete(self._any_host(), _LOCK, read.expects)
