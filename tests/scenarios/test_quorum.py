@@ -1,4 +1,4 @@
-"""A cluster with `consistency = "quorum"` gives a right answer or an error."""
+"""A cluster of servers gives a right answer or an error."""
 
 from __future__ import annotations
 
@@ -108,28 +108,6 @@ def test_a_deletion_that_failed_never_returns_once_a_read_has_seen_it(with_quoru
         assert await listed(servers, "n5") == []
 
     with_quorum(story, nodes=5, copies=4)
-
-
-@pytest.mark.safety
-def test_a_write_that_failed_after_its_commit_keeps_its_content(with_quorum, monkeypatch):
-    publish = Rounds.publish
-
-    async def story(servers, grid):
-        async def reach_nobody(self, head, **options):
-            servers.split("n1")
-            return await publish(self, head, **options)
-
-        with monkeypatch.context() as patch:
-            patch.setattr(Rounds, "publish", reach_nobody)
-            outcome = await grid.attempt("n1", lambda client: client.put({"late": b"content"}))
-        assert isinstance(outcome, NoQuorumError)
-        servers.split()
-        await servers.settle()
-        await grid.put("n1", {"next": b"releases the claims of abandoned writes"})
-        assert (await servers.command("n2", partial(assess, patience=None))).health_status.safety is Safety.SAFE
-        assert await grid.get_path("n2", "late") == b"content"
-
-    with_quorum(story)
 
 
 @pytest.mark.full

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from capsa.testing.swarm.servers.plans import ActionKind, ServersPlan
+from capsa.testing.swarm.servers.plans import ActionKind, QuorumEvent, ServersPlan
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import SERVERS as WORKLOAD
 from tests.mutants.mutant import Edit, Mutant, mutant
@@ -13,6 +13,10 @@ from tests.mutants.mutant import Edit, Mutant, mutant
 
 def _has(kind: ActionKind) -> Callable[[ServersPlan], bool]:
     return lambda plan: any(action.kind is kind for action in plan.actions)
+
+
+def _has_event(event: QuorumEvent) -> Callable[[ServersPlan], bool]:
+    return lambda plan: event in plan.quorum_events
 
 
 SERVERS: Final[tuple[Mutant, ...]] = (
@@ -78,7 +82,7 @@ SERVERS: Final[tuple[Mutant, ...]] = (
     ),
     mutant(
         "a read asks no majority",
-        {Invariant.READS_BACK},
+        {Invariant.ONE_REGISTER},
         Edit(
             "node/control/catalog.py",
             """
@@ -89,6 +93,83 @@ SERVERS: Final[tuple[Mutant, ...]] = (
 """,
         ),
         needs=lambda plan: bool(plan.quorum_events),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a proposal that the majority has not seen is not buried",
+        {Invariant.ONE_REGISTER},
+        Edit(
+            "core/quorum/votes.py",
+            """
+    if vote.proposal.is_final and vote.outbid <= vote.proposal.ballot:
+""",
+            """
+    if vote.proposal.is_final:
+""",
+        ),
+        needs=_has_event(QuorumEvent.CUT),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a writer that was outbid commits anyway",
+        {Invariant.ONE_REGISTER},
+        Edit(
+            "node/quorum/proposer.py",
+            """
+        if rounds.vote.promised != proposal.ballot:
+            return False
+        if not rounds.is_proposal_committed():
+""",
+            """
+        if proposal.head:
+""",
+        ),
+        needs=_has_event(QuorumEvent.SPLIT),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a server accepts a proposal below its promise",
+        {Invariant.ONE_REGISTER},
+        Edit(
+            "core/quorum/votes.py",
+            """
+        return self.proposal.ballot == self.promised
+""",
+            """
+        return True
+""",
+        ),
+        needs=_has_event(QuorumEvent.CUT),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a proposal that may be chosen is buried",
+        {Invariant.ONE_REGISTER},
+        Edit(
+            "core/quorum/votes.py",
+            """
+        return Proposal(vote.promised, is_final=False, head=vote.proposal.head)
+""",
+            """
+        return Proposal(vote.promised, is_final=False)
+""",
+        ),
+        needs=_has_event(QuorumEvent.CUT),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a restored host counts in a majority",
+        {Invariant.ONE_REGISTER},
+        Edit(
+            "node/quorum/servers.py",
+            """
+        self.restored.add(self._config.node)
+""",
+            """
+        pass
+""",
+        ),
+        needs=_has_event(QuorumEvent.RESTORE),
         workload=WORKLOAD,
     ),
     mutant(

@@ -319,7 +319,7 @@ class CatalogHandlers(Component):
         try:
             await self._proposer.choose(Proposal(ballot, is_final=True, head=head.signed))
             if self._offers.undecided is request:
-                await self._prepare(failures, may_be_known=False)
+                await self._prepare(failures + 1, may_be_known=False)
         except CapsaError:
             with suppress_and_log(CapsaError, reason="The puts stay open, and expire later."):
                 await self._on_disk(self._state.claims.suspend, request.closes)

@@ -12,9 +12,10 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.quorum.rounds import Rounds
 from capsa.node.quorum.turns import Turn, Turns
 
-_BIDS_MAX: Final = 12
-_FIRST_PAUSE_SECONDS: Final = 0.005
-"""The longest pause after the first ballot that was outbid. It doubles with each further one."""
+_BIDS_MAX: Final = 10
+_FIRST_PAUSE_SECONDS: Final = 0.05
+"""The longest pause after a commit was first outbid. It doubles with each further time."""
+_PAUSE_SECONDS_MAX: Final = 2.0
 
 
 class Proposer(Component):
@@ -36,8 +37,10 @@ class Proposer(Component):
         """
         rounds = self._rounds
         self.end_turn()
+        await self._pause(failures)
         self._turn = await self._turns.take(failures)
         for attempt in range(_BIDS_MAX):
+            await self._pause(attempt)
             rounds.cast(bid(rounds.vote, self._entropy.take(NONCE_SIZE)))
             ballot = rounds.vote.promised
             listed = await rounds.complete_round()
@@ -45,9 +48,13 @@ class Proposer(Component):
                 earlier = settlement(rounds.vote, is_committed=rounds.is_proposal_committed())
                 if earlier is None or await self.choose(earlier):
                     return ballot, await rounds.spread_heads(listed)
-            # Two servers may both go ahead, as after a turn has run out. A random pause lets one of them finish.
-            await asyncio.sleep(_FIRST_PAUSE_SECONDS * 2**attempt * self._entropy.take(1)[0] / 256)
         raise BusyError("The other hosts keep committing first.", "Try again.")
+
+    async def _pause(self, failures: int) -> None:
+        """Let a rival finish, which may go ahead at the same time if it asks another server for its turns."""
+        if failures:
+            longest = min(_FIRST_PAUSE_SECONDS * 2 ** min(failures - 1, _BIDS_MAX), _PAUSE_SECONDS_MAX)
+            await asyncio.sleep(longest * (1 + self._entropy.take(1)[0] / 256) / 2)
 
     async def choose(self, proposal: Proposal) -> bool:
         """Ask a majority to accept a proposal, and commit its head if they do; return whether they did.
