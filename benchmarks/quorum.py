@@ -1,4 +1,4 @@
-"""What `consistency = "quorum"` costs S3 clients: `python -m benchmarks.quorum [--turns 6] [--seconds 5]`.
+"""What the quorum of servers costs S3 clients: `python -m benchmarks.quorum [--against CAPSA] [--turns 6]`.
 
 The exit status is 1 if a goal is missed.
 """
@@ -14,7 +14,9 @@ import sys
 import tempfile
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack
 from dataclasses import dataclass
+from itertools import cycle, islice
 from pathlib import Path
 
 from benchmarks.processes import FailedError, Node, telling_failures
@@ -22,7 +24,12 @@ from benchmarks.s3_servers.client import S3, Line, connect, spread
 from benchmarks.storage_cluster import cluster, make_bucket, s3_of
 
 CLIENTS = 16
-RATIOS_MIN = {"writes": 0.8, "reads": 0.5}
+RATIO_MIN = 0.8
+"""The share of another release's reads and writes a second that this checkout must keep."""
+CONDITIONAL_TIMES_MAX = 2.0
+_QUORUM = 'consistency = "quorum"\n'
+_IF_NONE_MATCH = "if-none-match:*\r\n"
+_LONE_WRITES_A_SECOND = 10
 _SIZE = 4000
 _READ_KEYS = tuple(f"read/{number:04}" for number in range(500))
 _SETTLE_SECONDS = 1.0
@@ -101,14 +108,14 @@ async def take_turn(contender: Contender, request: Request, seconds: float) -> T
     return Turn(requests, elapsed, contender.cpu_seconds() - cpu_before)
 
 
-async def compare(default: Contender, quorum: Contender, what: str, turns: int, seconds: float) -> float:
-    """Measure writes or reads, print the figures, and return quorum's rate as a ratio to the default's."""
+async def compare(other: Contender, ours: Contender, what: str, turns: int, seconds: float) -> float:
+    """Measure writes or reads, print the figures, and return our rate as a ratio to the other cluster's."""
     request = {"writes": write, "reads": read}[what]
-    taken: dict[str, list[Turn]] = {default.name: [], quorum.name: []}
-    for contender in (default, quorum):
+    taken: dict[str, list[Turn]] = {other.name: [], ours.name: []}
+    for contender in (other, ours):
         await take_turn(contender, request, seconds / 2)  # This warms the caches, and is not counted.
     for turn in range(turns):
-        for contender in (quorum, default) if turn % 2 else (default, quorum):
+        for contender in (ours, other) if turn % 2 else (other, ours):
             taken[contender.name].append(await take_turn(contender, request, seconds))
     for name, own in taken.items():
         rate = statistics.median(turn.rate for turn in own)
@@ -116,30 +123,76 @@ async def compare(default: Contender, quorum: Contender, what: str, turns: int, 
         cpu_seconds = sum(turn.cpu_seconds for turn in own)
         cpu = f"{cpu_seconds:.1f} CPU seconds for {requests:,}, or {1000 * cpu_seconds / requests:.2f} CPU-ms each"
         print(f"{what}, {name}: {rate:,.1f} a second; {cpu}")
-    ratios = [ours.rate / usual.rate for usual, ours in zip(taken[default.name], taken[quorum.name], strict=True)]
+    ratios = [one.rate / usual.rate for usual, one in zip(taken[other.name], taken[ours.name], strict=True)]
     ratio = statistics.median(ratios)
-    print(f"{what}, ratio: {ratio:.2f} ({min(ratios):.2f} to {max(ratios):.2f}; goal: at least {RATIOS_MIN[what]})")
+    print(f"{what}, ratio: {ratio:.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
     return ratio
 
 
-def measure(folder: Path, turns: int, seconds: float) -> dict[str, float]:
-    """Return the ratios of reads and of writes."""
-    with cluster(folder / "default") as usual_hosts, cluster(folder / "quorum", 'consistency = "quorum"\n') as hosts:
-        default = asyncio.run(prepare("default", usual_hosts))
-        quorum = asyncio.run(prepare("quorum", hosts))
+async def time_lone_writes(contender: Contender, count: int) -> float:
+    """Let one client use the hosts in turn; return the time of a conditional write as a ratio to a plain one."""
+    times: dict[str, list[float]] = {"": [], _IF_NONE_MATCH: []}
+    async with AsyncExitStack() as stack:
+        lines = cycle([await stack.enter_async_context(connect(endpoint)) for endpoint in contender.endpoints])
+        for condition in [*times] * count:
+            began = time.perf_counter()
+            await next(lines).ask("PUT", f"lone/{os.urandom(8).hex()}", os.urandom(_SIZE), headers=condition)
+            times[condition].append(time.perf_counter() - began)
+    plain, conditional = map(statistics.median, times.values())
+    print(f"a lone write, {contender.name}: {1000 * plain:.1f} ms, and {1000 * conditional:.1f} ms with a condition")
+    return conditional / plain
+
+
+async def time_races(contender: Contender, count: int) -> None:
+    """Let all clients create the same object at once, again and again; raise unless each race has one winner."""
+
+    async def wins(endpoint: S3, key: str) -> bool:
+        async with connect(endpoint) as line:
+            try:
+                await line.ask("PUT", key, os.urandom(_SIZE), headers=_IF_NONE_MATCH)
+            except FailedError as error:
+                if "PreconditionFailed" not in str(error):
+                    raise
+                return False
+        return True
+
+    times = []
+    for race in range(count):
+        began, endpoints = time.perf_counter(), islice(cycle(contender.endpoints), CLIENTS)
+        if (winners := sum(await asyncio.gather(*(wins(one, f"race/{race}") for one in endpoints)))) != 1:
+            raise FailedError(f"A race had {winners} winners.")
+        times.append(time.perf_counter() - began)
+    print(
+        f"{CLIENTS} rivals, {contender.name}: one winner, and all answered in {1000 * statistics.median(times):.0f} ms"
+    )
+
+
+def measure(folder: Path, turns: int, seconds: float, against: tuple[str, ...] = ()) -> dict[str, float]:
+    """Return the ratios of reads, writes and conditional writes. `against` is the program of another release."""
+    other_settings = _QUORUM if against else 'consistency = "eventual"\n'
+    with cluster(folder / "other", other_settings, against) as other_hosts, cluster(folder / "ours", _QUORUM) as hosts:
+        other = asyncio.run(prepare("the other release" if against else "no quorum", other_hosts))
+        ours = asyncio.run(prepare("quorum", hosts))
         # Reads come first, while the two catalogs still have the same size.
-        return {what: asyncio.run(compare(default, quorum, what, turns, seconds)) for what in ("reads", "writes")}
+        ratios = {what: asyncio.run(compare(other, ours, what, turns, seconds)) for what in ("reads", "writes")}
+        count = round(_LONE_WRITES_A_SECOND * seconds)
+        asyncio.run(time_lone_writes(other, count))
+        ratios["conditional"] = asyncio.run(time_lone_writes(ours, count))
+        asyncio.run(time_races(ours, count))
+    return ratios
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.quorum", description="Compare quorum with the default.")
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.quorum", description="Measure the quorum of servers.")
+    parser.add_argument("--against", metavar="CAPSA", help="another release, to compare with (default: no quorum)")
     parser.add_argument("--turns", type=int, default=6, help="of each cluster, of which the median counts (6)")
     parser.add_argument("--seconds", type=float, default=5.0, help="of each turn (5)")
     parser.add_argument("--folder", type=Path, default=Path("/var/tmp"), help="on the disk to measure (/var/tmp)")
     options = parser.parse_args()
     with telling_failures(), tempfile.TemporaryDirectory(prefix="capsa-bench-", dir=options.folder) as folder:
-        ratios = measure(Path(folder), options.turns, options.seconds)
-    return int(any(ratios[what] < least for what, least in RATIOS_MIN.items()))
+        ratios = measure(Path(folder), options.turns, options.seconds, (options.against,) if options.against else ())
+    is_slower = bool(options.against) and min(ratios["reads"], ratios["writes"]) < RATIO_MIN
+    return int(is_slower or ratios["conditional"] > CONDITIONAL_TIMES_MAX)
 
 
 if __name__ == "__main__":

@@ -15,9 +15,10 @@ _SERVING = ("--s3", "127.0.0.1:0")
 
 
 @contextmanager
-def cluster(folder: Path, settings: str = "") -> Iterator[tuple[Node, ...]]:
-    """Run the hosts, with these lines in their `capsa.toml`."""
-    first, *others = (Home(name, folder / name, Place(settings=settings)) for name in ("store1", "store2", "store3"))
+def cluster(folder: Path, settings: str = "", program: tuple[str, ...] = ()) -> Iterator[tuple[Node, ...]]:
+    """Run the hosts, with these lines in their `capsa.toml`. A `program` runs in place of this checkout's capsa."""
+    place = Place(settings=settings, program=program)
+    first, *others = (Home(name, folder / name, place) for name in ("store1", "store2", "store3"))
     kit = folder / "kit.txt"
     first.run("--quiet", "init", "--name", first.name, "--copies", "2", "--no-passphrase")
     with ExitStack() as stack:

@@ -47,9 +47,9 @@ def test_puts_are_compared_with_and_without_upkeep(room: Path) -> None:
 
 
 @pytest.mark.big
-def test_quorum_is_compared_with_the_default(room: Path) -> None:
+def test_the_quorum_is_compared_with_none(room: Path) -> None:
     ratios = quorum.measure(room, turns=1, seconds=0.5)
-    assert ratios.keys() == quorum.RATIOS_MIN.keys()
+    assert ratios.keys() == {"reads", "writes", "conditional"}
     assert min(ratios.values()) > 0
 
 

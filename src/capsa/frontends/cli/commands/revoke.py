@@ -8,7 +8,7 @@ result depends on how you ran the command:
 - With `--yes`: It revokes, names the loss on stderr, and exits with status 0.
 - With `--if-safe`: It does not revoke, and exits with status 7.
 
-With `consistency = "quorum"`, the exit status is also 7 if the remaining hosts would have no quorum, unless you give
+On a server, the exit status is also 7 if the remaining hosts would have no quorum, unless you give
 `--now`, `--stolen` or `--override-quorum`. With the last option, it is 6 if a remaining host does not answer.
 
 JSON:
