@@ -10,12 +10,9 @@ import pytest
 from capsa.api.copies.departure import leave
 from capsa.api.files.remove import remove
 from capsa.api.health.assessment import assess
-from capsa.api.members.revoke import revoke
 from capsa.client.link import ControlClient
 from capsa.client.members import publish as publish_statements
-from capsa.client.scan.jobs import PutOptions
 from capsa.core.health.files import Safety
-from capsa.core.ids import format_id
 from capsa.core.members.statements import revoke as revoke_statement
 from capsa.core.quorum.requirement import Consistency
 from capsa.core.signatures import decode_signed
@@ -24,8 +21,7 @@ from capsa.node.quorum.rounds import Rounds
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import simulate
-
-NEW_VERSION = PutOptions(new_version=True)
+from tests.scenarios.servers import NEW_VERSION, listed, revoke_at
 
 
 @pytest.fixture
@@ -44,22 +40,10 @@ def with_quorum(tmp_path):
     return run
 
 
-async def listed(servers, home):
-    async def list_paths(connection):
-        return [view.path async for view in (await connection.contents()).scan()]
-
-    return await servers.command(home, list_paths)
-
-
 async def delete(servers, home, path):
     await servers.command(
         home, lambda connection: remove(connection, path, version=None, recursive=False, expected=None)
     )
-
-
-async def revoke_at(servers, home, other, **options):
-    node = format_id(servers.grid.members[other].device.node)
-    return await servers.command(home, partial(revoke, name=node, **options))
 
 
 @pytest.mark.safety

@@ -26,7 +26,7 @@ from capsa.testing.swarm.servers.programs import BUCKET, Programs
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copy_disk
 from capsa.testing.world.world import simulate
-from tests.scenarios.test_quorum import NEW_VERSION, listed, revoke_at
+from tests.scenarios.servers import NEW_VERSION, listed, revoke_at
 
 NAME = f"{BUCKET}/name"
 CORS = (CorsRule(origins=("*",), methods=("GET",)),)
