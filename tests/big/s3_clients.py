@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import boto3
+from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.big.histories import Listing, Operation, Outcome, Read, Write
@@ -48,9 +49,11 @@ class Record:
 
 
 class RecordingClient:
-    """boto3 with its default retries and timeouts. An operation that fails is recorded, and raises nothing."""
+    """boto3 with its default timeouts. An operation that fails is recorded, and raises nothing."""
 
-    def __init__(self, endpoint: str, url: str, key: Mapping[str, Any], authority: Path, record: Record) -> None:
+    def __init__(
+        self, endpoint: str, url: str, key: Mapping[str, Any], authority: Path, record: Record, *, repeats: bool = True
+    ) -> None:
         self.endpoint = endpoint
         self._record = record
         self.s3 = boto3.client(
@@ -60,6 +63,7 @@ class RecordingClient:
             verify=str(authority),
             aws_access_key_id=key["id"],
             aws_secret_access_key=key["secret"],
+            config=None if repeats else Config(retries={"total_max_attempts": 1}),
         )
 
     def put(self, key: str, content: bytes) -> bool:

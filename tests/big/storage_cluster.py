@@ -127,15 +127,27 @@ class StorageCluster:
         """Create an access key for the bucket on a host."""
         return self.hosts[host].ask("access", "add", name, "--folder", BUCKET, "--can", "read,add,delete", *options)
 
-    def client(self, endpoint: str, key: Mapping[str, Any]) -> RecordingClient:
-        """Return a new client of the load balancer, or of one host."""
+    def client(self, endpoint: str, key: Mapping[str, Any], *, repeats: bool = True) -> RecordingClient:
+        """Return a new client of the load balancer, or of one host. It `repeats` failed requests as boto3 does."""
         if endpoint == BALANCER:
             url, certificate = self._balancer.url, self._balancer.certificate
         else:
             url, certificate = f"https://{self._addresses[endpoint]}:{_S3_PORT}", self._certificate_of(endpoint)
-        client = RecordingClient(endpoint, url, key, certificate, self.record)
+        client = RecordingClient(endpoint, url, key, certificate, self.record, repeats=repeats)
         self._stack.callback(client.s3.close)
         return client
+
+    def environment(self, key: Mapping[str, Any]) -> dict[str, str]:
+        """Return the whole environment of an application that uses the load balancer."""
+        return {
+            **NO_AWS,
+            "PATH": os.environ["PATH"],
+            "AWS_ACCESS_KEY_ID": key["id"],
+            "AWS_SECRET_ACCESS_KEY": key["secret"],
+            "AWS_REGION": "us-east-1",
+            "AWS_ENDPOINT_URL": self._balancer.url,
+            "SSL_CERT_FILE": str(self._balancer.certificate),
+        }
 
     def _certificate_of(self, name: str) -> Path:
         return self.hosts[name].home / "certificate.pem"

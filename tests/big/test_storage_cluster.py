@@ -10,7 +10,10 @@ from dataclasses import replace
 
 import pytest
 
+from capsa.testing.linearizability import Answer
+from tests.big.applications import LongUpload, append_to_delta_table, docker_registry, push_and_pull_image
 from tests.big.histories import Kind, Outcome, Read, Write, find_violations
+from tests.big.registers import Registers
 from tests.big.s3_clients import BUCKET, Workload, working
 from tests.big.storage_cluster import BALANCER, storage_cluster
 from tests.releases.capsas import PREVIOUS, released, until
@@ -18,7 +21,6 @@ from tests.walks.pages import example
 
 pytestmark = pytest.mark.big
 
-QUORUM = 'consistency = "quorum"'
 MIB = 1024 * 1024
 DISK_SIZE = 400 * MIB
 OBJECT_SIZE = 4 * MIB
@@ -36,7 +38,7 @@ def cluster(tmp_path):
 @pytest.fixture
 def settings():
     guide = example("settings of a cluster")
-    assert QUORUM in guide
+    assert "consistency" not in guide
     return guide
 
 
@@ -93,15 +95,72 @@ def test_a_rolling_restart_fails_no_operation(cluster, settings):
     audit(cluster, key)
 
 
-def test_a_rolling_upgrade_loses_nothing(cluster, settings):
-    cluster.found(settings, release=released(PREVIOUS).environment)
+@contextmanager
+def rivals(cluster, key):
+    """Keep rivals for a few names working through the load balancer, and directly at store3. Yield their histories."""
+    registers = Registers()
+    endpoints = (BALANCER, BALANCER, BALANCER, BALANCER, "store3")
+    with working([(cluster.client(endpoint, key, repeats=False), registers.step) for endpoint in endpoints]):
+        registers.advance()
+        yield registers
+
+
+@pytest.mark.parametrize("consistency", ["", 'consistency = "quorum"\n'], ids=["by default", "with the setting"])
+def test_a_rolling_upgrade_loses_nothing_and_ends_with_atomic_writes(cluster, settings, consistency):
+    cluster.found(settings + consistency, release=released(PREVIOUS).environment)
     key = serve(cluster)
     with busy_clients(cluster, key) as workload:
         for name in cluster.hosts:
             cluster.upgrade(name)
-            cluster.wait_until_ready(name)
             workload.advance()
-    audit(cluster, key)
+            is_told = "in release 0.6.0" in str(cluster.hosts["store1"].run("doctor")[1])
+            assert is_told == (name != "store3")
+    for name in cluster.hosts:
+        cluster.client(name, key).audit()
+    # Without the setting, the hosts of the previous release may give stale answers.
+    assert [one for one in find_violations(cluster.record.history) if consistency or one.read.final] == []
+    with rivals(cluster, key) as registers:
+        registers.advance(200)
+    assert registers.find_wrong_answers() == []
+
+
+def test_any_host_answers_any_request_rightly(cluster, settings, tmp_path):
+    cluster.found(settings)
+    key = serve(cluster)
+    with rivals(cluster, key) as registers:
+        cluster.hosts["store2"].down()
+        registers.advance()
+        cluster.hosts["store2"].up()
+        cluster.wait_until_ready("store2")
+
+        with cluster.cut_off("store1"):
+            until(lambda: cluster.readiness("store1") == 503, "the cut-off host to be unready")
+            registers.advance()
+        cluster.wait_until_ready("store1")
+
+        uploads = [LongUpload(cluster.client(BALANCER, key), f"long/{number}") for number in range(5)]
+        for name in cluster.hosts:
+            for upload in uploads:
+                upload.add_part()
+            cluster.restart(name)
+            registers.advance()
+
+        cluster.hosts["store1"].down()
+        registers.advance()
+        cluster.add("store4", settings, replaces="store1")
+        cluster.balance()
+        registers.advance()
+    for host in cluster.hosts:
+        assert all(registers.read(cluster.client(host, key), name) for name in registers.histories)
+    assert registers.find_wrong_answers() == []
+    assert registers.answers[Answer.REFUSED] > 0
+
+    for upload in uploads:
+        upload.add_part()
+        upload.complete_and_check()
+    assert append_to_delta_table(cluster.environment(key), commits=12) == list(range(25))
+    with docker_registry(cluster.environment(key), tmp_path):
+        push_and_pull_image()
 
 
 def test_no_answer_is_wrong_through_a_kill_a_partition_and_a_replacement(cluster, settings):
@@ -150,7 +209,7 @@ def try_every_operation(client):
 
 
 def test_without_quorum_the_checker_finds_a_stale_read_on_the_cut_off_host(cluster, settings):
-    cluster.found(settings.replace(QUORUM, ""))
+    cluster.found(settings + 'consistency = "eventual"\n')
     with busy_clients(cluster, serve(cluster)) as workload, cluster.cut_off("store3"):
         workload.advance(100)
     found = {(violation.kind, violation.read.endpoint) for violation in find_violations(cluster.record.history)}
