@@ -34,7 +34,6 @@ class Server:
     """A host behind the load balancer."""
 
     name: str
-    id: int
     certificate: Path
 
 
@@ -79,5 +78,5 @@ def _configuration(servers: Sequence[Server]) -> str:
     """Return the shipped configuration with the guide's line for each server, and with the log on standard output."""
     shipped = re.sub(r"^ +server .*\n", "", _SHIPPED.read_text(), flags=re.MULTILINE)
     first = example("HAProxy's servers").splitlines(keepends=True)[0]
-    lines = [first.replace("store1", server.name).replace("id 1", f"id {server.id}") for server in servers]
+    lines = [first.replace("store1", server.name) for server in servers]
     return shipped.replace("log /dev/log", "log stdout format raw") + "".join(lines)

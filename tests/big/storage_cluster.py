@@ -37,8 +37,6 @@ class StorageCluster:
         self.hosts: dict[str, Host] = {}
         """The hosts that belong to the cluster now."""
         self.record = Record()
-        self._ids: dict[str, int] = {}
-        """The id of each host in HAProxy's configuration."""
 
     def found(self, settings: str, *, release: Mapping[str, str] | None = None, disk_size: int = 0) -> None:
         """Set up three hosts with these lines in capsa.toml. `release` is the environment of an earlier capsa."""
@@ -64,7 +62,6 @@ class StorageCluster:
         host = Host(disk / name, self._machines[name].within, {**_LOGGING, **(release or {})}, options)
         host.log = self._folder / f"{name}.log"
         self._stack.callback(host.down)
-        self._ids[name] = self._ids[replaces] if replaces else len(self._ids) + 1
         self.hosts.pop(replaces, None)
         if not self.hosts:
             host.ask("init", "--name", name, "--copies", "2", "--no-passphrase")
@@ -121,7 +118,7 @@ class StorageCluster:
         """Start or reload HAProxy with the present hosts, once these are ready."""
         for name in self.hosts:
             self.wait_until_ready(name)
-        self._balancer.serve([Server(name, self._ids[name], self._certificate_of(name)) for name in self.hosts])
+        self._balancer.serve([Server(name, self._certificate_of(name)) for name in self.hosts])
 
     def add_key(self, host: str, *options: str, name: str = "app") -> dict[str, Any]:
         """Create an access key for the bucket on a host."""

@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
 
 from capsa.api.runtime import SystemClock
 from capsa.api.web.certificates import own_certificate
+from capsa.frontends.http.serving import CONNECTIONS_MAX
 from tests.frontends.cli.inprocess import run_well
 from tests.frontends.cli.networks import until
-from tests.frontends.s3.conftest import ALL, MIB, Bucket, Program, far_from_aws
-from tests.frontends.s3.hosts import ask, cluster
-from tests.frontends.s3.uploads import Upload
+from tests.frontends.s3.conftest import ALL, Bucket, Program, far_from_aws
+from tests.frontends.s3.hosts import ask, cluster, connect
 
 pytestmark = pytest.mark.big
 CONFIGURATION = Path(__file__).parents[2] / "packages" / "haproxy" / "haproxy.cfg"
@@ -26,7 +27,7 @@ URL = "https://127.0.0.1:8443"
 
 
 @contextmanager
-def haproxy(folder, hosts, authorities):
+def haproxy(folder, hosts, authorities, further_lines=""):
     """Run HAProxy with only the addresses and files changed, and yield the certificate that clients trust."""
     folder.mkdir()
     shutil.copy(own_certificate(folder, SystemClock()).path, folder / "front.pem")
@@ -38,7 +39,7 @@ def haproxy(folder, hosts, authorities):
     for old, new in changes.items():
         assert old in text
         text = text.replace(old, new)
-    (folder / "haproxy.cfg").write_text(text)
+    (folder / "haproxy.cfg").write_text(text + further_lines)
     command = [shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin"), "-db", "-f", folder / "haproxy.cfg"]
 
     def answers():
@@ -59,7 +60,7 @@ def hosts(tmp_path):
         yield hosts
 
 
-def test_no_request_fails_in_a_rolling_restart_and_the_parts_of_an_upload_meet_on_one_host(tmp_path, hosts):
+def test_no_request_fails_in_a_rolling_restart(tmp_path, hosts):
     key = run_well(hosts[0].home, "access", "add", "app", "--all-folders", "--shared", *ALL).last
     with haproxy(tmp_path / "haproxy", hosts, [host.authority for host in hosts]) as trusted:
         # These clients repeat nothing.
@@ -67,10 +68,7 @@ def test_no_request_fails_in_a_rolling_restart_and_the_parts_of_an_upload_meet_o
         bucket, has_ended = clients[0], threading.Event()
         bucket.create_bucket()
         for name in ("a", "b c", "d/é+%", "e/f", "g", "h"):
-            upload = Upload(bucket, name)
-            for number in (1, 2):
-                upload.send(number, bytes(5 * MIB))
-            upload.complete()
+            bucket.put(name, b"content")
         link = bucket.s3.generate_presigned_url("get_object", {"Bucket": "films", "Key": "a"})
         assert ask(URL, link.removeprefix(URL), authority=trusted).status == 200
 
@@ -102,3 +100,59 @@ def test_no_request_fails_in_a_rolling_restart_and_the_parts_of_an_upload_meet_o
 def test_a_host_with_an_unknown_certificate_gets_no_request(tmp_path, hosts):
     with haproxy(tmp_path / "haproxy", hosts, [hosts[1].authority, hosts[2].authority, hosts[0].authority]) as trusted:
         assert ask(URL, "/readyz", authority=trusted).status == 503
+
+
+@pytest.fixture
+def balanced(tmp_path, hosts):
+    """A bucket behind a load balancer that also names a host whose name does not resolve, and the trusted file."""
+    key = run_well(hosts[0].home, "access", "add", "app", "--all-folders", "--shared", *ALL).last
+    # The name has an empty label, so no name server is asked.
+    unknown = "    server store4 gone..invalid:4750 ca-file store1.pem\n"
+    with haproxy(tmp_path / "haproxy", hosts, [host.authority for host in hosts], unknown) as trusted:
+        bucket = Bucket(Program(None, URL, key=key).client(verify=trusted), "films")
+        bucket.create_bucket()
+        yield bucket, trusted
+
+
+def test_the_requests_for_one_object_go_to_all_hosts_whatever_name_the_client_uses(tmp_path, balanced):
+    bucket, trusted = balanced
+    bucket.put("one", b"film")
+    assert [bucket.get("one") for _ in range(6)] == [b"film"] * 6
+    log = tmp_path / "haproxy" / "log"
+    until(lambda: log.read_text().count("GET /films/one") == 6)
+    assert len(set(re.findall(r"\] (store\d) .* GET /films/one", log.read_text()))) == 3
+    assert ask(URL, "/readyz", authority=trusted, Host="s3.example.net").status == 200
+
+
+def test_an_upload_that_is_refused_before_its_body_closes_the_connection(balanced):
+    bucket, trusted = balanced
+    bucket.put("lock", b"first")
+    link = bucket.s3.generate_presigned_url("put_object", {"Bucket": "films", "Key": "lock"})
+    headers = {"If-None-Match": "*", "Expect": "100-continue", "Content-Length": "100000"}
+    with closing(connect(URL, trusted)) as connection:
+        connection.request("PUT", link.removeprefix(URL), headers=headers)
+        with connection.getresponse() as response:
+            assert (response.status, response.will_close) == (412, True)
+
+
+def test_an_object_may_have_more_metadata_than_haproxy_allows_by_default(balanced):
+    bucket, _ = balanced
+    metadata = {f"k{number}": "v" for number in range(200)}
+    bucket.s3.put_object(Bucket="films", Key="one", Body=b"film", Metadata=metadata)
+    link = bucket.s3.generate_presigned_url("get_object", {"Bucket": "films", "Key": "one"})
+    # Python's own HTTP client accepts only 100 headers.
+    fetched = subprocess.run(
+        ["curl", "-sf", "--noproxy", "*", "--cacert", balanced[1], link], capture_output=True, check=True
+    )
+    assert fetched.stdout == b"film"
+
+
+def test_the_configuration_has_the_settings_that_only_other_versions_or_faults_exercise():
+    """HAProxy 3.3 needs a fixed server name, and only a `server` line applies the timeout for a dead host."""
+    text = re.sub(r"#.*", "", CONFIGURATION.read_text())
+    assert re.search(r"default-server .* sni str\(localhost\)", text)
+    servers = re.findall(r"^ +server .*", text, re.MULTILINE)
+    assert servers and all(" tcp-ut " in line for line in servers)
+    busy, idle = re.search(r"maxconn (\d+) pool-max-conn (\d+)", text).groups()
+    # Each of two load balancers also has one connection for its checks.
+    assert 2 * (int(busy) + int(idle) + 1) <= CONNECTIONS_MAX

@@ -54,7 +54,7 @@ class Operator:
         self.start(name)
 
     def balance(self, *names):
-        servers = [Server(name, place, self._home(name) / "certificate.pem") for place, name in enumerate(names, 1)]
+        servers = [Server(name, self._home(name) / "certificate.pem") for name in names]
         self._balancer.serve(servers)
 
     def _home(self, name):
