@@ -30,6 +30,7 @@ from capsa.node.members.secrets import NetworkSecrets
 from capsa.node.peers.addresses import AddressBookStore
 from capsa.node.peers.clocks import Clocks
 from capsa.node.peers.disks import PeerDisks
+from capsa.node.peers.heartbeats import Heartbeats
 from capsa.node.peers.links import Links
 from capsa.node.peers.listeners import Listeners
 from capsa.node.peers.liveness import Liveness
@@ -96,11 +97,13 @@ class PeerStack:
             make_session=make_session,
         )
         self.links = links = Links(pool, members, config.timing, relays.addresses)
-        self.clocks = Clocks(context, members, links, self._greet)
         self.disks = PeerDisks(pool, config.timing)
+        self.clocks = Clocks(context, members, links, self.disks, self._greet)
         self.gossiper = gossiper = Gossiper(context, pool, members, links, self.disks)
         self.features = features = NodeFeatures(context, members, gossiper)
         self.servers = servers = Servers(context, pool, members, links, features)
+        self._heartbeats = Heartbeats(pool, links, self.disks, config.timing, self.other_servers)
+        self._is_server = config.is_server
         self.rounds = Rounds(context, servers, members, links, gossiper, self.disks)
         self.turns = Turns(context, servers, pool, members, self.disks)
         self.proposer = Proposer(context, self.rounds, self.turns)
@@ -152,12 +155,18 @@ class PeerStack:
             group.create_task(self.publications.run())
             group.create_task(self._addresses.run())
             group.create_task(self.links.run())
+            if self._is_server:
+                group.create_task(self._heartbeats.run())
             if self.mapper is not None:
                 group.create_task(self.mapper.run())
             if self._neighbours is not None:
                 group.create_task(self._neighbours.run())
             await self.admissions.seek(self.pool)
             await self.listeners.announce()
+
+    def other_servers(self) -> set[NodeId]:
+        """Return the other servers of this node's cluster; none if this node is not one of its servers."""
+        return self.servers.others(self.servers.listed()) if self.servers.size() else set()
 
     async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
         return await self._answer(session, message, payload)
@@ -169,6 +178,7 @@ class PeerStack:
         self.gossiper.opened(session)
         self.clocks.on_connected(session)
         self.disks.on_connected(session)
+        self._heartbeats.on_connected(session)
         self.publications.opened(session)
         self.reachability.opened(session)
         if back:

@@ -29,7 +29,7 @@ def clocks(*, absent: set[NodeId] | None = None) -> Clocks:
         table=SimpleNamespace(absent=lambda: absent or set()),
     )
     context = stub_context(SimpleNamespace(owner=ME, timing=None), clock=SimpleNamespace(now=lambda: NOW))
-    return Clocks(context, members, links=None, greet=None)
+    return Clocks(context, members, links=None, disks=None, greet=None)
 
 
 def session(clock: float, *, admitted: bool = True) -> Session:

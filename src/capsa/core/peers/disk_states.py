@@ -12,13 +12,15 @@ from capsa.core.ids import NodeId
 
 
 class DiskState(IntEnum):
-    """How promptly a node's disk completes durable writes. The values are sent to other nodes."""
+    """How promptly a node's disk completes durable writes. The values up to `HUNG` are sent to other nodes."""
 
     WORKING = 0
     SLOW = 1
     """The disk makes progress, but even the smallest durable write takes long."""
     HUNG = 2
     """The disk has completed nothing for several seconds."""
+    SILENT = 3
+    """Nothing is known about the disk, because its server has fallen silent (`capsa.core.peers.heartbeats`)."""
 
 
 def judge_busy_disk(*, finished_jobs: int, seconds: float, slow_seconds: float, was_slow: bool) -> DiskState:
@@ -36,8 +38,8 @@ def find_passed_over(states: Mapping[NodeId, DiskState], takers: Set[NodeId], *,
     """Return the nodes that get no blocks now, given the nodes that could take them.
 
     A write that a command waits for passes over slow and hung disks. Background work passes over only hung disks, so a
-    slow disk still gets its copies. A node is passed over only while a better one can take blocks, because a late copy
-    is better than none.
+    slow disk still gets its copies. Both pass over silent servers. A node is passed over only while a better one can
+    take blocks, because a late copy is better than none.
     """
     for worst in (DiskState.WORKING, DiskState.SLOW) if is_for_write else (DiskState.SLOW,):
         worse = {node for node, state in states.items() if state > worst}

@@ -76,6 +76,7 @@ class Fetcher(Component):
         self._store: BlockStore = context.storage.store
         self._members = peers.members
         self._links = peers.links
+        self._disks = peers.disks
         self._outdated = peers.outdated
         self._placement = placement
         self._transfers = transfers
@@ -458,13 +459,21 @@ class Fetcher(Component):
         session.close()
 
     async def find(self, asked: Mapping[NodeId, Sequence[BlockId]]) -> dict[NodeId, set[BlockId]]:
-        """Ask nodes which of the given blocks they have, and return their unverified answers in order of arrival."""
+        """Ask nodes which of the given blocks they have, and return their unverified answers in order of arrival.
+
+        A silent server is waited for only as long as no other node has one of the blocks that it was asked for.
+        """
         finders: dict[NodeId, set[BlockId]] = {}
 
         async def ask(node: NodeId, blocks: Sequence[BlockId]) -> None:
+            def is_dispensable() -> bool:
+                return all(any(block in found for found in finders.values()) for block in blocks)
+
             with suppress_and_log(CapsaError, reason="The node counts as silent, not as lacking the blocks."):
-                reply = await self._links.ask(node, Find(tuple(blocks)))
+                async with self._disks.waiting_for(node, unless=is_dispensable, needs_disk=False):
+                    reply = await self._links.ask(node, Find(tuple(blocks)))
                 finders[node] = {blocks[index] for index in reply.indexes if index < len(blocks)}
+                self._disks.review_waits()
 
         async with TaskGroup() as group:
             for node, blocks in asked.items():

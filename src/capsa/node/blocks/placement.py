@@ -91,7 +91,8 @@ class Placement:
     def readers(self, block: BlockId) -> list[NodeId]:
         """Return the reachable nodes in the order in which to ask them for a block.
 
-        Nodes whose disks hang or crawl come last, and before them the nodes that have recently failed to deliver.
+        Silent servers, and nodes whose disks hang or crawl, come last. Before them come the nodes that have recently
+        failed to deliver.
         """
         reachable = self._links.reachable()
         order = [one.node for one in self._members.orders().of(block) if one.node in reachable]

@@ -137,8 +137,8 @@ class BlockSender(Component):
     def willing(self, *, is_for_write: bool = False) -> set[NodeId]:
         """Return the reachable, trusted nodes that have not recently timed out or refused blocks; none while paused.
 
-        Nodes with a hung disk are left out while others take blocks. `is_for_write` says that a write is waiting, for
-        which slow disks are left out too.
+        Silent servers, and nodes with a hung disk, are left out while others take blocks. `is_for_write` says that a
+        write is waiting, for which slow disks are left out too.
         """
         if self.is_paused:
             return set()
@@ -149,7 +149,7 @@ class BlockSender(Component):
         return nodes - find_passed_over(self._disks.states, takers, is_for_write=is_for_write)
 
     def waiting_for(self, node: NodeId, *, is_for_write: bool) -> AbstractAsyncContextManager[None]:
-        """Return a context for requests to a node, which raises `PassedOverError` once its disk disqualifies it."""
+        """Return a context for requests to a node, which raises `PassedOverError` once the node is passed over."""
         return self._disks.waiting_for(node, unless=lambda: node not in self.willing(is_for_write=is_for_write))
 
     def refusing(self, *, pages: bool = False) -> set[NodeId]:
@@ -273,9 +273,9 @@ class BlockSender(Component):
         while_moving: bool = False,
     ) -> list[NodeId]:
         """Send blocks to a node that keeps them and passes them on; return the nodes that it says have them."""
-        session = await self._links.session(node)
         ids, sizes, payload = pack(batch)
         async with self.waiting_for(node, is_for_write=True):
+            session = await self._links.session(node)
             reply = await session.call(
                 PassOn(claim, ids, sizes, tuple(rest)), payload, timeout=timeout, while_moving=while_moving
             )

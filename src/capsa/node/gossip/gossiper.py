@@ -261,8 +261,9 @@ class Gossiper(Component):
     async def spread(self, news: Sync, *, besides: Collection[NodeId] = ()) -> int:
         """Send a gossip update to all connected nodes now, and return how many have saved it.
 
-        A node whose disk hangs or crawls only takes notice of the update, and is not counted. Such nodes are waited for
-        only if no other node has saved the update. `besides` has nodes that get the update in another way.
+        A node whose disk hangs or crawls only takes notice of the update, and is not counted. Such nodes, and silent
+        servers, are waited for only if no other node has saved the update. `besides` has nodes that get the update in
+        another way.
         """
         nodes = [node for node in self._links.connected() if node not in besides]
         outcomes = await concurrently(self._tell_promptly(news, node) for node in nodes)
@@ -272,7 +273,7 @@ class Gossiper(Component):
         return sum(await concurrently(self._tell(news, node) for node in passed_over))
 
     async def _tell_promptly(self, news: Sync, node: NodeId) -> bool | None:
-        """Send a gossip update to one node; return whether it has saved it, or None if its disk was not waited for."""
+        """Send a gossip update to one node; return whether it has saved it, or None if it was passed over."""
         if node not in self._disks.states:
             with suppress(PassedOverError):
                 async with self._disks.waiting_for(node, unless=lambda: True):
@@ -280,7 +281,8 @@ class Gossiper(Component):
         if node in self._pool.sessions:
             values = (*news.statements, *news.records, *news.heads, *(news.others or ()))
             with suppress_and_log(CapsaError, reason="A node that does not answer counts as cut off."):
-                await self._links.ask(node, Notice(values[:LIST_MAX]))
+                async with self._disks.waiting_for(node, unless=lambda: True, needs_disk=False):
+                    await self._links.ask(node, Notice(values[:LIST_MAX]))
         return None
 
     async def publish(self, statements: Sequence[bytes]) -> int:

@@ -15,6 +15,7 @@ from capsa.errors import CapsaError
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
+from capsa.node.peers.disks import PeerDisks
 from capsa.node.peers.links import Links
 from capsa.runtime import concurrently, loop_time
 from capsa.suppression import log_suppressed
@@ -35,10 +36,13 @@ class _ClockReading(Struct, frozen=True):
 class Clocks(Component):
     """Tracks the clock times that peers report, to decide whether the local clock is safe for garbage collection."""
 
-    def __init__(self, context: NodeContext, members: Members, links: Links, greet: Callable[[Session], Hello]) -> None:
+    def __init__(
+        self, context: NodeContext, members: Members, links: Links, disks: PeerDisks, greet: Callable[[Session], Hello]
+    ) -> None:
         super().__init__(context)
         self._members = members
         self._links = links
+        self._disks = disks
         self._greet = greet
         self._readings: dict[NodeId, _ClockReading] = {}
         self._recheck_at = -math.inf
@@ -86,8 +90,9 @@ class Clocks(Component):
 
     async def _ask(self, node: NodeId) -> None:
         try:
-            session = await self._links.session(node)
-            reply = await session.call(self._greet(session), timeout=self._timing.ask)
+            async with self._disks.waiting_for(node, unless=lambda: True, needs_disk=False):
+                session = await self._links.session(node)
+                reply = await session.call(self._greet(session), timeout=self._timing.ask)
         except CapsaError as error:
             log_suppressed(error, reason="A node that does not answer gives no new reading of its clock.")
             return

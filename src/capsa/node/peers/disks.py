@@ -1,17 +1,21 @@
-"""Find out which other nodes have a disk that hangs or crawls, so that writes need not wait for them.
+"""Find out which other nodes have a disk that hangs or crawls, so that requests need not wait for them.
 
 Such a node still answers pings. A request that it is slow to answer is only a reason to ask: the node itself tests its
 disk (`capsa.node.disk_watch`), so a holder behind a slow connection is never passed over. The questions are asked in
 the background, until the disk works again.
+
+A server that has fallen silent (`capsa.node.peers.heartbeats`) is passed over in the same way.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping, Set
 from contextlib import asynccontextmanager
 from typing import Final
+
+from msgspec import Struct
 
 from capsa.core.ids import NodeId
 from capsa.core.messages import CheckDisk
@@ -28,7 +32,20 @@ _WORDS: Final = {DiskState.WORKING: "works again", DiskState.SLOW: "is very slow
 
 
 class PassedOverError(BusyError):
-    """A request was abandoned, because the other node's disk hangs or crawls."""
+    """A request was abandoned, because the other node is silent, or its disk hangs or crawls."""
+
+    def __init__(self) -> None:
+        super().__init__("The node is silent, or its disk hangs or is very slow.")
+
+
+class _Wait(Struct):
+    """Requests to one node that are being waited for."""
+
+    node: NodeId
+    should_abandon: Callable[[], bool]
+    """Whether the requests may be abandoned now, if the node turns out to be silent or to have a bad disk."""
+    is_overdue: bool = False
+    """Whether the requests need the node's disk, and are taking long."""
 
 
 class PeerDisks(TaskOwner):
@@ -37,44 +54,83 @@ class PeerDisks(TaskOwner):
     def __init__(self, pool: Pool, timing: Timing) -> None:
         self._pool = pool
         self._timing = timing
-        self.states: dict[NodeId, DiskState] = {}
+        self._reported: dict[NodeId, DiskState] = {}
         """The nodes whose disks hung or crawled when they were last asked."""
+        self.silent = frozenset[NodeId]()
+        """The other servers of this node's cluster that have fallen silent."""
         self.on_improved: Callable[[NodeId], None] = lambda node: None
-        """Called when a node's disk has begun to respond again, or has regained its speed."""
+        """Called when a node or its disk has begun to respond again, or the disk has regained its speed."""
+        self.on_silent: Callable[[NodeId], None] = lambda node: None
+        """Called when a server has fallen silent."""
         self._asking: set[NodeId] = set()
-        self._overdue: dict[asyncio.Timeout, tuple[NodeId, Callable[[], bool]]] = {}
-        """The requests that are taking long, each with its node, and the condition on which it is abandoned."""
+        self._waits: dict[asyncio.Timeout, _Wait] = {}
+
+    @property
+    def states(self) -> Mapping[NodeId, DiskState]:
+        """Return the nodes that are silent, or whose disks hang or crawl."""
+        return self._reported | dict.fromkeys(self.silent, DiskState.SILENT) if self.silent else self._reported
 
     def stalled(self) -> set[NodeId]:
         """Return the connected nodes whose disks hang or crawl."""
-        return self.states.keys() & self._pool.sessions.keys()
+        return self._reported.keys() & self._pool.sessions.keys()
 
     def on_connected(self, session: Session) -> None:
         """Ask a node again that had a bad disk in its last session."""
-        if session.peer.node in self.states:
+        if session.peer.node in self._reported:
             self.suspect(session.peer.node)
 
-    @asynccontextmanager
-    async def waiting_for(self, node: NodeId, *, unless: Callable[[], bool]) -> AsyncIterator[None]:
-        """Watch requests that need a node's disk, and ask for the state of that disk if they take long.
+    def note_silent(self, servers: Set[NodeId]) -> None:
+        """Pass these servers over from now on, and use all others again."""
+        before = self.silent
+        self.silent = frozenset(servers)
+        for node in sorted(before - self.silent):
+            _log.info("node %s is no longer passed over as silent", node.hex()[:8])
+            self.on_improved(node)
+        for node in sorted(self.silent - before):
+            _log.info("node %s is silent, and is passed over", node.hex()[:8])
+            self.on_silent(node)
+        self.review_waits()
 
-        Raises `PassedOverError` if the disk turns out to be bad, and `unless` then returns true. The node may still
-        carry the requests out.
+    @asynccontextmanager
+    async def waiting_for(
+        self, node: NodeId, *, unless: Callable[[], bool], needs_disk: bool = True
+    ) -> AsyncIterator[None]:
+        """Watch requests to a node. If they need its disk and take long, ask for the state of that disk.
+
+        Raises `PassedOverError` if the node is silent or the disk turns out to be bad, and `unless` then returns true.
+        The node may still carry the requests out.
         """
+        if node in self.silent and unless():
+            raise PassedOverError
+        wait = _Wait(node, unless)
 
         def note_overdue() -> None:
-            self._overdue[deadline] = node, unless
+            wait.is_overdue = True
             self.suspect(node)
 
-        timer = asyncio.get_running_loop().call_later(self._timing.slow_disk, note_overdue)
+        timer = asyncio.get_running_loop().call_later(self._timing.slow_disk, note_overdue) if needs_disk else None
+        deadline = asyncio.timeout(None)
         try:
-            async with asyncio.timeout(None) as deadline:
+            async with deadline:
+                self._waits[deadline] = wait
                 yield
         except TimeoutError:
-            raise PassedOverError("The node's disk hangs or is very slow.") from None
+            if deadline.expired():
+                raise PassedOverError from None
+            raise
         finally:
-            timer.cancel()
-            self._overdue.pop(deadline, None)
+            if timer is not None:
+                timer.cancel()
+            self._waits.pop(deadline, None)
+
+    def review_waits(self) -> None:
+        """Abandon the requests that should no longer wait. Call this when a condition of `waiting_for` has changed."""
+        if not (self.silent or self._reported):
+            return
+        for deadline, wait in self._waits.items():
+            is_stuck = wait.node in self.silent or (wait.is_overdue and wait.node in self._reported)
+            if is_stuck and not deadline.expired() and wait.should_abandon():
+                deadline.reschedule(0)
 
     def suspect(self, node: NodeId) -> None:
         """Have a node asked about its disk in the background, because a request to it is overdue or has timed out."""
@@ -90,7 +146,8 @@ class PeerDisks(TaskOwner):
                     with suppress_and_log(CapsaError, reason="The failure detector deals with a node that is silent."):
                         await self._ask(session)
                 await asyncio.sleep(self._timing.hung_disk)
-                if node not in self.stalled() and all(node != other for other, _ in self._overdue.values()):
+                is_awaited = any(wait.node == node and wait.is_overdue for wait in self._waits.values())
+                if node not in self.stalled() and not is_awaited:
                     return
         finally:
             self._asking.discard(node)
@@ -100,13 +157,11 @@ class PeerDisks(TaskOwner):
         self._note(session.peer.node, DiskState(min(reply.body.state, DiskState.HUNG)))
 
     def _note(self, node: NodeId, state: DiskState) -> None:
-        before = self.states.pop(node, DiskState.WORKING)
+        before = self._reported.pop(node, DiskState.WORKING)
         if state is not DiskState.WORKING:
-            self.states[node] = state
+            self._reported[node] = state
         if state is not before:
             _log.warning("the disk of node %s %s", node.hex()[:8], _WORDS[state])
         if state < before:
             self.on_improved(node)
-        for deadline, (other, should_abandon) in self._overdue.items():
-            if other in self.states and not deadline.expired() and should_abandon():
-                deadline.reschedule(0)
+        self.review_waits()

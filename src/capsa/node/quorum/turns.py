@@ -57,8 +57,7 @@ class TurnQueue:
 
     async def take(self, node: NodeId, message: TakeTurn) -> None:
         """Wait for a server's turn. This ends its earlier turn, if it has one."""
-        if (earlier := self._waiters.get(node)) is not None:
-            self.end(node, earlier.number)
+        self.remove(node)
         waiter = self._waiters[node] = _Waiter(message.number, message.milliseconds / 1000, asyncio.Event())
         self._begin_next()
         try:
@@ -77,6 +76,11 @@ class TurnQueue:
             waiter.expiry.cancel()
         self._begin_next()
 
+    def remove(self, node: NodeId) -> None:
+        """End whichever turn a server has, or waits for."""
+        if (waiter := self._waiters.get(node)) is not None:
+            self.end(node, waiter.number)
+
     def _begin_next(self) -> None:
         node, first = next(iter(self._waiters.items()), (None, None))
         if node is not None and first is not None and first.expiry is None:
@@ -94,6 +98,7 @@ class Turns(Component):
         self._members = members
         self._disks = disks
         self._queue = TurnQueue()
+        disks.on_silent = self._queue.remove
         self._numbers = count(1)
         self._ended = asyncio.Queue[Turn]()
 
