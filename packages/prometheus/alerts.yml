@@ -11,6 +11,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer Prometheus."
 
+      # A load balancer sends such a host no requests, so none fail there.
+      - alert: CapsaNotReady
+        expr: capsa_ready == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready for requests. Its log says why."
+
       - alert: CapsaPeerUnreachable
         expr: sum without (state) (capsa_nodes{state!="alive"}) > 0
         for: 5m

@@ -17,6 +17,22 @@ tests:
             exp_annotations:
               summary: "a does not answer Prometheus."
 
+  - name: a host that stays unready is reported, and one that catches up is not
+    interval: 1m
+    input_series:
+      - series: 'capsa_ready{instance="a"}'
+        values: 1 0x20
+      - series: 'capsa_ready{instance="b"}'
+        values: 1 0 0 1x20
+    alert_rule_test:
+      - {alertname: CapsaNotReady, eval_time: 2m}
+      - alertname: CapsaNotReady
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations:
+              summary: "a is not ready for requests. Its log says why."
+
   - name: a peer is unreachable from the time at which it is first suspected
     interval: 1m
     input_series:

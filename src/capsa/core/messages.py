@@ -541,6 +541,22 @@ class PartHolders(Message, frozen=True, array_like=True):
     """A hash of the owner's catalog heads if the node's last count found no files and no snapshots; else empty."""
 
 
+class CheckOwnCopies(Request["OwnCopiesChecked"], frozen=True, array_like=True):
+    """Ask another computer of the same owner whether the data that it has stored has all its copies."""
+
+    code = 77
+
+
+class OwnCopiesChecked(Message, frozen=True, array_like=True):
+    """What a computer's receipts say about the data that it has stored."""
+
+    code = 78
+    is_complete: bool
+    """Whether every claim has all its copies, apart from those in `writing`."""
+    writing: Ids = ()
+    """The digests of the claim parts whose first copies a running write is still making."""
+
+
 class GetKeptSize(Request["KeptSize"], frozen=True, array_like=True):
     """Ask how much a node keeps for the sender's owner."""
 

@@ -18,6 +18,11 @@ from capsa.core.health.readiness import Unreadiness, find_unreadiness
         (Standing(is_caught_up=False), Unreadiness.CATCHING_UP),
         (Standing(has_bad_disk=True), Unreadiness.DISK),
         (Standing(is_expelled=True, other_hosts=2), Unreadiness.EXPELLED),
+        (Standing(is_full=True, servers_with_space=2, nodes_with_space=2, wants_copies=True), Unreadiness.FULL),
+        (Standing(is_full=True, servers_with_space=1, nodes_with_space=1), Unreadiness.FULL),
+        (Standing(is_full=True, servers_with_space=1, nodes_with_space=1, wants_copies=True), None),
+        (Standing(is_full=True, nodes_with_space=2, wants_copies=True), None),
+        (Standing(is_full=True), None),
         (Standing(is_stopping=True), Unreadiness.STOPPING),
     ],
 )

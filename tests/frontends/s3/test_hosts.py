@@ -142,6 +142,9 @@ def test_a_locked_host_is_not_ready_and_sends_shared_keys_elsewhere(tmp_path):
             answers = [ask(url, "/readyz") for url in (node.s3, node.http)]
             assert [(one.status, one.body) for one in answers] == [(status, text)] * 2
             assert program.ask("GET", "/").status == status
+            for url in (node.s3, node.http):
+                metrics = ask(url, "/metrics", Authorization=f"Bearer {read_token(home)}").body
+                assert b"\ncapsa_ready %d\n" % (status == 200) in metrics
     assert "not ready, because its keys are locked" in node.log.read_text()
 
 

@@ -181,7 +181,7 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     exempt, unupgraded = ([host.called for host in hosts] for hosts in (status.exempt_hosts, status.unupgraded_hosts))
     findings += check_quorum(status.quorum_fault, exempt, unupgraded)
     findings += await check_overlaps(connection, patience)
-    may_need_computers = status.refusing or 0 < status.alive < summary.wanted
+    may_need_computers = status.refusing or status.full_nodes or status.full or 0 < status.alive < summary.wanted
     peers = await ask_peers(link) if status.suspect or status.gone or may_need_computers else ()
     silent = tuple(line for line in peers if line.state != "alive")
     binned = await _find_binned(connection) if status.refusing else None

@@ -196,6 +196,10 @@ class StatusReply(Message, frozen=True, array_like=True):
     """The nodes that are refused until their capsa is upgraded."""
     unupgraded_hosts: NamedNodes = ()
     """The owner's computers whose upgrade this server awaits, because release 0.6.0 cannot vote on commits."""
+    full_nodes: NamedNodes = ()
+    """The reachable nodes that are full, or have refused this owner's data for lack of space."""
+    lacks_holder: bool = False
+    """Whether this server refuses the writes of programs, because no other node takes a copy."""
 
 
 class DescribeStanding(Request["Standing"], frozen=True, array_like=True):
@@ -227,6 +231,14 @@ class Standing(Message, frozen=True, array_like=True):
     """The number of other nodes that answer, whoever owns them."""
     lacks_quorum: bool = False
     """Whether the node requires a quorum, and the hosts that are online are none."""
+    is_full: bool = False
+    """Whether the node's disk is full, and the node has announced that."""
+    servers_with_space: Count = 0
+    """The number of other servers of the node's cluster that answer and have space."""
+    nodes_with_space: Count = 0
+    """The number of other nodes that answer and have space, whoever owns them."""
+    wants_copies: bool = False
+    """Whether the owner wants remote copies, so that a program's write fails without one."""
 
 
 class Examine(Request["Examined"], frozen=True, array_like=True):

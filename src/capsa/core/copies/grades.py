@@ -372,6 +372,11 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
     The figures then cover what they had stored this many milliseconds ago.
     """
+    covers_finished_writes: bool = False
+    """Whether this node is a server, and the grades cover all finished writes even while it is `searching`.
+
+    The owner's other computers have then confirmed that their newest data has all its copies.
+    """
 
     def covers_data_of(self, *, seconds_ago: float) -> bool:
         """Whether the figures include all the data that the node knew of at that time.

@@ -189,7 +189,8 @@ def _judge(facts: FileFacts, grade: Grade, count: FileCount | None, places: Sequ
     if facts.status.shut_out:
         return FileJudgment(Safety.WORKING, Situation.SHUT_OUT, is_problem=True)
     is_lagging = summary.lag_milliseconds is not None
-    if summary.searching and facts.status.alive and not is_lagging and not (count and grade >= Grade.UNKNOWN):
+    is_searching = summary.searching and not (is_lagging or summary.covers_finished_writes)
+    if is_searching and facts.status.alive and not (count and grade >= Grade.UNKNOWN):
         return FileJudgment(Safety.WORKING, Situation.SEARCHING, lacks_copies)
     if grade >= Grade.UNKNOWN:
         return _judge_missing(facts, grade, count)
@@ -204,9 +205,10 @@ def _judge(facts: FileFacts, grade: Grade, count: FileCount | None, places: Sequ
         return FileJudgment(Safety.RISK, situation, lacks_copies)
     if grade >= Grade.SHORT:
         return _judge_lacking_holders(facts)
-    if summary.uploading:
+    # A server is always being written to, so only its finished writes are judged.
+    if summary.uploading and not summary.covers_finished_writes:
         return FileJudgment(Safety.WORKING, Situation.STORING)
-    if is_lagging and facts.status.alive and grade is Grade.SAFE:
+    if is_lagging and not summary.covers_finished_writes and facts.status.alive and grade is Grade.SAFE:
         return FileJudgment(Safety.WORKING, Situation.STORING_ELSEWHERE)
     if summary.unchecked:
         return FileJudgment(Safety.WORKING, Situation.UNCOUNTED)
@@ -281,7 +283,7 @@ def _judge_lacking_holders(facts: FileFacts) -> FileJudgment:
     status, wanted = facts.status, facts.summary.wanted
     if facts.paused_until is not None:
         return FileJudgment(Safety.WORKING, Situation.PAUSED_BY_OWNER, is_problem=True)
-    if full := tuple(dict.fromkeys(one.name for one in status.refusing)):
+    if full := _name_full_holders(facts):
         return FileJudgment(Safety.RISK, Situation.HOLDERS_FULL, is_problem=True, names=full)
     if facts.silent and (wanted > status.alive or facts.summary.awaits_writer):
         return _judge_waiting(Situation.AWAITING_HOLDERS, facts.silent, is_problem=True)
@@ -292,6 +294,19 @@ def _judge_lacking_holders(facts: FileFacts) -> FileJudgment:
     if absent := tuple(line for line in facts.targets if line.only_there and line.is_absent):
         return FileJudgment(Safety.WORKING, Situation.AWAITING_DISK, is_problem=True, targets=absent)
     return FileJudgment(Safety.WORKING, Situation.COPYING, is_problem=True)
+
+
+def _name_full_holders(facts: FileFacts) -> tuple[str, ...]:
+    """Return the names of the computers whose lack of space keeps the missing copies from being made.
+
+    This computer meets no refusals for the data of the owner's other computers, so it counts the nodes with space.
+    """
+    status = facts.status
+    with_space = status.alive - len(status.full_nodes) + (not status.full)
+    if not facts.summary.watched_short or with_space > facts.summary.wanted:
+        return tuple(dict.fromkeys(one.name for one in status.refusing))
+    names = dict.fromkeys(one.name for one in (*status.refusing, *status.full_nodes))
+    return (*names, "this computer") if status.full else tuple(names)
 
 
 def _judge_waiting(situation: Situation, silent: tuple[PeerLine, ...], *, is_problem: bool = False) -> FileJudgment:

@@ -19,6 +19,7 @@ class Unreadiness(StrEnum):
     LOCKED = "its keys are locked"
     CATCHING_UP = "it has not caught up with the other hosts yet"
     CUT_OFF = "it is cut off from the other hosts"
+    FULL = "its disk is full, and other hosts can store"
 
 
 def find_unreadiness(standing: Standing, *, is_locked: bool, has_catalog: bool) -> Unreadiness | None:
@@ -41,4 +42,14 @@ def find_unreadiness(standing: Standing, *, is_locked: bool, has_catalog: bool) 
         return Unreadiness.CUT_OFF
     if not standing.is_caught_up or not has_catalog:
         return Unreadiness.CATCHING_UP
+    if standing.is_full and _can_others_store(standing):
+        return Unreadiness.FULL
     return None
+
+
+def _can_others_store(standing: Standing) -> bool:
+    """Whether another server accepts writes: it needs space itself, and a further node with space for a copy.
+
+    Otherwise the full hosts stay ready, because they still serve reads, and the deletions that free their space.
+    """
+    return standing.servers_with_space > 0 and standing.nodes_with_space >= 1 + standing.wants_copies

@@ -16,12 +16,13 @@ from capsa.advice import Advice, advise, join_advice
 from capsa.core.copies.grades import Grade
 from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
-from capsa.core.health.diagnosis.network import check_node
+from capsa.core.health.diagnosis.network import check_node, check_refused_writes
 from capsa.core.health.files import FileFacts, FileJudgment, Safety, Situation, judge_files
 from capsa.core.health.lost_catalogs import LOST_CATALOG
 from capsa.core.health.records import UNREADABLE_RECORD
 from capsa.core.health.sentences import describe_files
 from capsa.core.health.targets import check_lost_blocks
+from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of
 
 _SUMMARY_FINDINGS_MAX: Final = 3
@@ -117,7 +118,8 @@ def judge(facts: HealthFacts, now: datetime) -> HealthStatus:
     )
     if on_targets:
         of_node = [one for one in of_node if one.name != "blocks" or one.level is not Level.OK]
-    findings = (copies, *of_node, *on_targets, *_check_zones(facts.files.summary.lacks_zones), *facts.findings)
+    zones = _check_zones(facts.files.summary.lacks_zones)
+    findings = (*_check_writes(facts.files), copies, *of_node, *on_targets, *zones, *facts.findings)
     words = _check_words(facts.can_recover)
     # Without files there is nothing to lose yet, and an upgrade must not change what scripts and monitors see.
     reminders = words if facts.can_recover is None or files.safety is Safety.EMPTY else ()
@@ -179,6 +181,15 @@ def _check_conflicts(count: int) -> tuple[Finding, ...]:
     """Return a note with the number of files that have conflicting versions, if there are any."""
     message = f"{count_of(count, 'file has', 'files have')} conflicting versions."
     return (Finding("conflicts", Level.NOTE, message, advise("Run `capsa ls` to see which.")),) if count else ()
+
+
+def _check_writes(facts: FileFacts) -> tuple[Finding, ...]:
+    """Return an error while a server refuses writes for lack of a holder, unless it lacks a quorum anyway."""
+    if not facts.status.lacks_holder or facts.status.quorum_fault:
+        return ()
+    full = sorted(one.called for one in facts.status.full_nodes)
+    silent = sorted(line.name or format_id(line.node)[:12] for line in facts.silent)
+    return (check_refused_writes(full=full, silent=silent, is_paused=facts.paused_until is not None),)
 
 
 def _check_zones(lacks_zones: bool) -> tuple[Finding, ...]:

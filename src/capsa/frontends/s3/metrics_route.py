@@ -29,7 +29,7 @@ def with_metrics(app: ASGIApp, root: Path, gateway: GatewayClient, requests: Req
     async def respond(token: str) -> Response:
         with suppress_and_log(CapsaError, reason="Prometheus reports the failed scrape."):
             if logins.is_token(token):
-                return await metrics_response(gateway, requests)
+                return await metrics_response(gateway, gateway, requests)
             return PlainTextResponse("Send the token of 'capsa web --token'.\n", 401, {"www-authenticate": "Bearer"})
         return PlainTextResponse("The metrics cannot be read now.\n", 503)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from contextlib import suppress
 from functools import cache, partial
 from typing import Final
@@ -31,7 +31,6 @@ from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import name_nodes
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import RELEASED_ELSEWHERE
-from capsa.node.state.tables import EMPTIED, REFILLING
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import loop_time
 
@@ -66,6 +65,7 @@ class GradeHandlers(Component):
         self._auditor = replication.auditor
         self._zones = replication.zones
         self._damage = replication.damage
+        self._writers = replication.writers
         self._search = replication.inheritance_search
         self._active = maintenance.active_puts
         self._catalog = catalog
@@ -96,19 +96,26 @@ class GradeHandlers(Component):
         is_rest_current &= await self._zones.catch_up()
         # A computer that has answered has all claim parts that its catalog needs, so its head counts as checked. This
         # is skipped for a catalog without files, which must not be reported as a healthy backup.
-        if _hash([head.digest for head in self._members.own_heads()]) not in self._census.empty_catalogs.values():
+        is_empty = _hash([head.digest for head in self._members.own_heads()]) in self._census.empty_catalogs.values()
+        if not is_empty:
             await self._last_count.remember(checked={head for head in self._census.heard.values() if head})
-        as_of = self._census.settled_poll() if is_rest_current and not is_census_current else None
-        summary = await self._find_summary(as_of)
+        settled = self._census.settled_poll() if is_rest_current and not is_census_current else None
+        asks_writers = self._config.is_server and bool(self._members.others()) and is_rest_current and not is_empty
+        confirmations = await self._writers.collect_confirmations() if asks_writers else {}
+        confirmed = await self._census.confirm_poll(confirmations) if asks_writers else None
+        as_of = confirmed or settled
+        is_covered = confirmed is not None or (asks_writers and not self._census.other_heads())
+        summary = await self._find_summary(as_of, confirmations if is_covered else None)
         is_current = is_census_current and is_rest_current
         short = await self._census.count_short(as_of) if is_current or as_of else ()
-        lag = math.ceil(1000 * (loop_time() - as_of.began_at)) if as_of and not summary.searching else None
+        lag = math.ceil(1000 * (loop_time() - settled.began_at)) if settled and not summary.searching else None
         blocks = self._census.count_offline()
         away = tuple(replace(line, blocks=blocks[NodeId(line.node)]) for line in self._liveness.away(blocks)[:LIST_MAX])
         return replace(
             summary,
             searching=summary.searching or not is_current,
             lag_milliseconds=lag,
+            covers_finished_writes=is_covered and summary.entries > 0 and not summary.searching,
             watched_short=short,
             watched_away=away,
         ), ()
@@ -132,14 +139,28 @@ class GradeHandlers(Component):
             safe_on_targets=safe,
         ), ()
 
-    async def _find_summary(self, as_of: Poll | None = None) -> g.GradeSummary:
+    async def _find_summary(
+        self, as_of: Poll | None = None, confirming: Container[NodeId] | None = None
+    ) -> g.GradeSummary:
+        """Summarise the grades of all claims, or with `confirming` only those of finished writes.
+
+        `confirming` has the other computers that have confirmed the copies of all the data that they have stored.
+        """
         kept, statuses, faults = await self._last_count.recall(), self._liveness.holders(), self._census.faults(as_of)
         heads, others = self._members.own_heads(), self._census.other_heads().values()
-        short = await self._on_disk(self._copies.under_replicated_lines, self._storage.own_rule)
+        unconfirmed = [
+            head
+            for device, head in self._census.other_heads().items()
+            if self._members.home_of(device) not in (confirming or ())
+        ]
+        if confirming is None:
+            short = await self._on_disk(self._copies.under_replicated_lines, self._storage.own_rule)
+        else:
+            short = await self._writers.find_lacking_parts()
         short += [(status.durable, status.wanted) for status in await self._damage.summarize()]
         uploading = await self._on_disk(self._state.claims.any_storing_file, sorted(self._active.all()))
         asleep = await self._on_disk(self._copies.has_blocks_only_offline, statuses)
-        whole, digests = await self._has_local_copies(), [head.digest for head in heads]
+        whole, digests = await self._damage.has_local_copies(), [head.digest for head in heads]
         if not uploading and self._uncopied != (digests, False):
             self._uncopied = digests, await self._on_disk(self._copies.has_uncopied)
         grades = {Grade.SHORT if durable else Grade.LOST for durable, *_ in short}
@@ -189,7 +210,7 @@ class GradeHandlers(Component):
             entries=sum(head.entries for head in heads),
             uploading=uploading or self._catalog.publishing > 0,
             searching=bool(heads) and (self._search.under_way or not await self._on_disk(self._copies.are_counted)),
-            unchecked=has_grown or not set(kept.checked).issuperset(others),
+            unchecked=has_grown or not set(kept.checked).issuperset(unconfirmed),
             marks=marks,
             count=replace(count, marks=_OUTDATED) if count and has_grown else count,
             resting=loop_time() < self._rest_until,
@@ -225,11 +246,6 @@ class GradeHandlers(Component):
         coverage = await self._targets.find_coverage(lacking, wants_copies=wants_copies)
         return coverage, lacked_by_all(lacking, independent) == set()
 
-    async def _has_local_copies(self) -> bool:
-        """Whether the local copies are available: the block store has neither failed nor been emptied."""
-        emptied = await self._on_disk(self._state.value, REFILLING) == EMPTIED
-        return not emptied and self._storage.segments.pins.failure is None
-
     async def _has_heard_from_all(self) -> bool:
         """Whether all nodes have been heard from, so that a claim that is unknown here can be reported as lost."""
         asked = self._census.confirming() if self._census.other_heads() else set(self._links.within_reach())
@@ -252,7 +268,7 @@ class GradeHandlers(Component):
             own, counted, released = await self._read_own_records(claims)
         watched, whole, sure = (
             await self._census.grade(claims),
-            await self._has_local_copies(),
+            await self._damage.has_local_copies(),
             has_caught_up and await self._has_heard_from_all(),
         )
         recorded, hoped = await self._count_with_absent(claims, own)

@@ -102,6 +102,7 @@ class CommandHandlers(Component):
         self._greeted = WeakSet[Session]()
         self._peers = peers
         self._fetcher = replication.fetcher
+        self._placement = replication.placement
         self._pacer = FetchPacer()
         self.was_asked_to_change = False
         """Whether any command has sent a modifying request since the node started."""
@@ -215,6 +216,8 @@ class CommandHandlers(Component):
         )
         if message.brief:
             return Standing(is_expelled=is_expelled), ()
+        record = members.record(self._config.node)
+        with_space = self._placement.takers() - self._peers.disks.states.keys()
         return Standing(
             is_stopping=self._shutdown.is_asked,
             is_expelled=is_expelled,
@@ -223,6 +226,11 @@ class CommandHandlers(Component):
             other_hosts=len(members.other_computers()),
             alive_nodes=sum(view.state is NodeState.ALIVE for view in members.views()),
             lacks_quorum=self._peers.servers.find_fault() is not None,
+            # Hosts that run full together would otherwise all rely on each other until their announcements arrive.
+            is_full=self._storage.store.full and record is not None and record.full,
+            servers_with_space=len(with_space & self._peers.other_servers()),
+            nodes_with_space=len(with_space),
+            wants_copies=self._storage.own_rule.usual > 0,
         ), ()
 
     async def _describe_unused_router(self, session: Session, message: DescribeRouter, payload: memoryview) -> Answer:

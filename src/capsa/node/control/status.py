@@ -88,7 +88,7 @@ class StatusHandlers(Component):
             alive=states.count("alive"),
             suspect=states.count("suspect"),
             gone=states.count("gone"),
-            underreplicated=await self._on_disk(self._state.copies.under_replicated_count, storage.own_rule),
+            underreplicated=await self._replication.writers.count_lacking_claims(),
             reachable=peers.reachability.state(),
             listening=tuple(peers.listeners.addresses()),
             damaged=damaged,
@@ -121,7 +121,17 @@ class StatusHandlers(Component):
             quorum_fault=fault.message if (fault := peers.servers.find_fault()) else "",
             exempt_hosts=name_nodes(peers.members, peers.servers.find_exempt()),
             unupgraded_hosts=name_nodes(peers.members, peers.servers.find_outdated()),
+            full_nodes=name_nodes(
+                peers.members, self._replication.placement.full() | self._replication.sender.refusing()
+            ),
+            lacks_holder=self._lacks_holder(),
         ), ()
+
+    def _lacks_holder(self) -> bool:
+        """Whether this node is a server whose writes need a copy on another node, and no node takes one."""
+        is_serving = self._config.is_server and self._config.serving
+        needs_holder = self._storage.own_rule.usual > 0 and bool(self._peers.members.others())
+        return is_serving and needs_holder and not self._replication.sender.takers()
 
     async def _without_space(self) -> set[NodeId]:
         """Return the nodes that refused blocks for lack of space; also the full ones, if too few others take copies."""

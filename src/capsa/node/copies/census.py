@@ -49,7 +49,8 @@ from capsa.node.copies.releases import PendingReleases
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.database import Database
-from capsa.runtime import loop_time, wait_at_most
+from capsa.runtime import concurrently, loop_time, wait_at_most
+from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
 _MEMBER_SECONDS: Final = 600.0
@@ -57,6 +58,8 @@ _MEMBER_SECONDS: Final = 600.0
 _LACKING: Final = (Grade.SHORT, Grade.ALONE)
 _IGNORED_PARTS_MAX: Final = 1 << 18
 _POLLS_KEPT: Final = 2
+_RECOUNTED_MAX: Final = 64
+"""The most claim parts that are counted again outside a poll. Running writes do not explain more faults than this."""
 _RANGES: Final = """
 CREATE TABLE ranges(claim BLOB, part BLOB, first INTEGER, blocks INTEGER, copies INTEGER, PRIMARY KEY(claim, part))
     WITHOUT ROWID;
@@ -256,6 +259,39 @@ class Census(Component):
             return None
         earlier, last = self._polls
         return earlier if earlier.computers == self.other_heads().keys() and earlier.heard >= last.heard else None
+
+    async def confirm_poll(self, confirmations: Mapping[NodeId, Set[bytes]]) -> Poll | None:
+        """Return the last poll without the running writes, if the writers have confirmed the copies of all newer data.
+
+        `confirmations` has the computers whose finished writes have all their copies, each with the claim parts of its
+        running writes. Where the poll disagrees, it may have met a write or a release halfway, or a loss of which the
+        writer does not know yet. The holders are then asked again, and their answer counts.
+        """
+        if not self._polls or self._has_expired():
+            return None
+        changed = (device for device, head in self.other_heads().items() if self._heads.get(device) != head)
+        if any(self._peers.members.home_of(device) not in confirmations for device in changed):
+            return None
+        last = self._polls[-1]
+        poll = replace(last, parts=last.parts.difference(*confirmations.values()))
+        disputed = {one.part for one in self.faults(poll) if one.home in confirmations and one.grade > Grade.ASLEEP}
+        if len(disputed) <= _RECOUNTED_MAX:
+            holders = [self._config.node, *sorted(poll.heard & self._online_nodes())]
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._timing.hedge):
+                    await concurrently(self._recount(digest, holders) for digest in sorted(disputed))
+        return poll
+
+    async def _recount(self, digest: bytes, nodes: Sequence[NodeId]) -> None:
+        """Ask nodes which blocks of a claim part they have now, and take note of the part's new releases."""
+        with suppress_and_log(CapsaError, reason="The result of the last poll stands."):
+            for node in nodes:
+                held = await self._find(node, digest)
+                if (part := self._parts.get(digest)) is not None:
+                    part.held[node] = held
+                    part.sums.pop(node, None)
+            if digest in self._parts:
+                await self._refresh_claims(digest)
 
     def other_heads(self) -> dict[NodeId, bytes]:
         """Return the digest of the newest catalog head (root pointer) of each of the owner's other computers.
@@ -541,16 +577,20 @@ class Census(Component):
 
     async def _watch(self, digest: bytes) -> None:
         """Start tracking the copies of a claim part (signed block list), or stop tracking its newly released claims."""
+        if not await self._refresh_claims(digest):
+            self._parts.pop(digest, None)
+
+    async def _refresh_claims(self, digest: bytes) -> bool:
+        """Note which claims of a claim part are unreleased; return False if the part is unreadable, or this node's."""
         released, known = set(await self._storage.segments.released_in(digest)), self._parts.get(digest)
         if known is not None and known.released == len(released):
-            return
+            return True
         part = None
         # The signed numbers of copies are read, because the owner's setting may change before the part is graded.
         with suppress(IntegrityError, NotFoundError):
             part = await self._storage.load_part_as_signed(digest)
         if part is None or part.home == self._config.node:
-            self._parts.pop(digest, None)
-            return
+            return False
         lines, claimed, first = [], dict[int, int](), 0
         for item in part.items:
             if item.claim not in released:
@@ -560,6 +600,7 @@ class Census(Component):
         if known is None:
             await self._on_disk(self._index, lines)
         self._parts[digest] = replace(known or WatchedPart(part.home), claimed=claimed, released=len(released))
+        return True
 
     def _index(self, lines: Sequence[Sequence[apsw.SQLiteValue]]) -> None:
         if (ranges := self._ranges) is None:

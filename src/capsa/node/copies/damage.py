@@ -23,6 +23,7 @@ from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.replicator import Replicator
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import HeldBlocks, PendingQuery
+from capsa.node.state.tables import EMPTIED, REFILLING
 
 
 class KnownDamage(Component):
@@ -78,6 +79,11 @@ class KnownDamage(Component):
         claims = await self.claims_on_local_damage()
         found = (await self.count(claims, self._liveness.holders()))[0] if claims else []
         return [status for status in found if status is not None and status.under_replicated]
+
+    async def has_local_copies(self) -> bool:
+        """Whether the local copies are available: the block store has neither failed nor been emptied."""
+        emptied = await self._on_disk(self._state.value, REFILLING) == EMPTIED
+        return not emptied and self._segments.pins.failure is None
 
     async def claims_on_local_damage(self) -> list[ClaimId]:
         """Return the owner's claims that use a damaged block of this store."""

@@ -74,6 +74,8 @@ class Replicator(Component):
             self._complete, pause=self._timing.replicate, log=_log, failure="copying to other nodes postponed"
         )
         self._replicating: set[bytes] = set()
+        self.writing = set[bytes]()
+        """The digests of the claim parts whose first copies a write is waiting for."""
         self._asked: dict[bytes, set[NodeId]] = {}
         """For each list of blocks (claim part), the nodes that the last attempt to replicate it used without failure.
 
@@ -213,6 +215,7 @@ class Replicator(Component):
             self._asked[part.digest] = set()
             return [1] * len(part.items)
         self._replicating.add(part.digest)
+        self.writing.add(part.digest)
         try:
             await self._arrivals.wait(part.ids)
             await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
@@ -221,6 +224,7 @@ class Replicator(Component):
             copies = await self._replicate(part, claims, {}, elsewhere, is_for_write=True, unsent=unsent)
             return [copies[item.claim].durable for item in part.items]
         finally:
+            self.writing.discard(part.digest)
             self._replicating.discard(part.digest)
 
     async def replicate_later(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:

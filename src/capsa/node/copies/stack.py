@@ -28,6 +28,7 @@ from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import Survey
+from capsa.node.copies.writers import Writers
 from capsa.node.copies.zones import ZoneWatch
 from capsa.node.peer_stack import PeerStack
 from capsa.runtime import TaskGroup
@@ -65,6 +66,15 @@ class ReplicationStack:
         self.auditor = Auditor(
             context, peers, placement, survey, self.replicator, inheritance, self.damage, self.releases
         )
+        self.writers = Writers(
+            context,
+            peers,
+            self.replicator,
+            auditor=self.auditor,
+            damage=self.damage,
+            zones=self.zones,
+            search=self.inheritance_search,
+        )
         self.rebalancer = Rebalancer(context, peers, placement, survey, copy_sender, self.releases, self.pause)
         self.offloader = Offloader(
             context, peers, placement, survey, fetcher, self.replicator, self.auditor, self.rebalancer
@@ -87,7 +97,7 @@ class ReplicationStack:
         self.inheritance_search.wake()
 
     def _use_again(self, node: NodeId) -> None:
-        """Send a node the copies and releases that it missed while its disk hung or crawled."""
+        """Send a node the copies and releases that it missed while it was passed over."""
         self.sender.clear_timeouts(node)
         self.replicator.wake()
         self.releases.wake()

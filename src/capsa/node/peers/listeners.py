@@ -25,6 +25,8 @@ _FREE_STEPS: Final = 64
 """The announced free space is rounded down to a multiple of the capacity divided by this number."""
 _HOSTS_SECONDS: Final = 5.0
 """The interval between checks whether this computer's IP addresses have changed."""
+_DISK_TICKS: Final = 2
+"""The interval between a server's checks whether its disk is full, in ticks."""
 
 
 class OwnAbsence:
@@ -135,10 +137,21 @@ class Listeners(Component):
         async with TaskGroup() as group:
             if self._follows_hosts():
                 group.create_task(self._watch_hosts())
+            if self._config.is_server:
+                group.create_task(self._watch_disk())
             while True:
                 await self.update()
                 self.announced.set()
                 await asyncio.sleep(self._timing.announce)
+
+    async def _watch_disk(self) -> None:
+        """Announce at once that the disk has run full or has space again, because the readiness of hosts follows it."""
+        was_full = self._storage.store.full
+        while True:
+            await asyncio.sleep(_DISK_TICKS * self._timing.tick)
+            if (is_full := await self._storage.is_full()) != was_full:
+                was_full = is_full
+                await self.update()
 
     def _follows_hosts(self) -> bool:
         """Whether the addresses to announce depend on this computer's network interfaces."""

@@ -462,9 +462,9 @@ class CopyRecords:
         [part] = self.database.blobs(sql, after) or [b""]
         return part, self.database.blobs("SELECT claim FROM short WHERE part=? AND durable=0", part)
 
-    def under_replicated_count(self, rule: CopyRule = _AS_CLAIMED) -> int:
-        """Return how many claims are under-replicated."""
-        return int(str(self.database.rows(f"SELECT count(DISTINCT claim) FROM {_short(rule)}")[0][0]))
+    def under_replicated_count(self, rule: CopyRule = _AS_CLAIMED, without: Collection[bytes] = ()) -> int:
+        """Return how many claims are under-replicated, apart from the claim parts with the digests in `without`."""
+        return int(str(self.database.rows(f"SELECT count(DISTINCT claim) FROM {_short(rule, without)}")[0][0]))
 
     def alone_count(self, present: Container[NodeId]) -> int:
         """Return how many claims have a block without a recorded copy on any of the nodes in `present`."""
@@ -480,16 +480,18 @@ class CopyRecords:
                     found.add(one.claim)
         return len(found)
 
-    def under_replicated_lines(self, rule: CopyRule = _AS_CLAIMED) -> list[tuple[int, ...]]:
+    def under_replicated_lines(
+        self, rule: CopyRule = _AS_CLAIMED, without: Collection[bytes] = ()
+    ) -> list[tuple[int, ...]]:
         """Summarise the claims (stored items) that have too few copies, in a row for each claim part (list of blocks).
 
         A row contains the claims' lowest number of copies, their highest wanted number, the number of claims, the sum
-        of their copies, and the claim part's row number.
+        of their copies, and the claim part's row number. The claim parts with the digests in `without` are left out.
         """
         # On a computer that backs up only to targets, this scans all claims, and one backup asks a dozen times.
         rows = self.database.cached_rows(
             "SELECT min(durable), max(wanted), count(*), sum(durable),"
-            f" ifnull((SELECT number FROM parts WHERE digest = part), 0) FROM {_short(rule)} GROUP BY part"
+            f" ifnull((SELECT number FROM parts WHERE digest = part), 0) FROM {_short(rule, without)} GROUP BY part"
         )
         return [tuple(int(str(value)) for value in row) for row in rows]
 
@@ -546,10 +548,15 @@ class CopyRecords:
         return found
 
 
-def _short(rule: CopyRule) -> str:
-    """Return an SQL table expression for the claims that have fewer copies than the owner's current goal."""
+def _short(rule: CopyRule, without: Collection[bytes] = ()) -> str:
+    """Return an SQL table expression for the claims that have fewer copies than the owner's current goal.
+
+    The claim parts with the digests in `without` are left out.
+    """
     lowered = ",".join(map(str, rule.lowered))
-    return _BELOW_GOAL.format(lowered=lowered, usual=rule.usual, dropped=WITHOUT_LOCAL_COPY) if lowered else "short"
+    table = _BELOW_GOAL.format(lowered=lowered, usual=rule.usual, dropped=WITHOUT_LOCAL_COPY) if lowered else "short"
+    digests = ",".join(f"x'{digest.hex()}'" for digest in without)
+    return f"(SELECT * FROM {table} WHERE part NOT IN ({digests}))" if digests else table
 
 
 def _mark_of(rule: CopyRule) -> bytes:

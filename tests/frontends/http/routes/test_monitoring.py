@@ -38,12 +38,15 @@ def test_figures_follow_prometheus_rules(site: Site) -> None:
 
 
 def test_names_of_nodes_are_quoted() -> None:
-    told = {family.name: family.samples for family in text_string_to_metric_families(write_metrics(FIGURES))}
+    told = {
+        family.name: family.samples for family in text_string_to_metric_families(write_metrics(FIGURES, is_ready=False))
+    }
     [sent] = told["capsa_sent_bytes"]
     assert (sent.labels, sent.value) == ({"node": "n", "name": 'B\\e"n\n'}, 10)
     assert told["capsa_node_silence_seconds"] == []
     assert [(sample.labels["state"], sample.value) for sample in told["capsa_nodes"]][-1] == ("gone", 1)
     assert told["capsa_disk_full"][0].value == 1
+    assert told["capsa_ready"][0].value == 0
 
 
 @pytest.mark.gate

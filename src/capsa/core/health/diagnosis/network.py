@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.advice import Advice, Hint, advise, at_terminal
+from capsa.advice import Advice, Hint, advise, at_terminal, join_advice
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.control.status import MISPLACED, StatusReply
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -390,6 +390,23 @@ def check_quorum(fault: str, exempt_hosts: Sequence[str], unupgraded_hosts: Sequ
         advice = "Upgrade capsa there and restart the node, or revoke a computer that is gone."
         findings.append(Finding("consistency", Level.WARNING, message, advice))
     return findings
+
+
+def check_refused_writes(*, full: Sequence[str], silent: Sequence[str], is_paused: bool) -> Finding:
+    """Report that a server refuses writes because no other node takes a copy, given the names of the nodes at fault."""
+    causes = ["sending copies is paused"] if is_paused else []
+    remedies: list[Hint] = ["End the pause."] if is_paused else []
+    if full:
+        causes.append(f"there is no space on {listed(full)}")
+        remedies.append("Free space there, or add a host.")
+    if silent:
+        causes.append(f"no answer comes from {listed(silent)}")
+        remedies.append("Start the nodes that do not answer, or check the network.")
+    because = f": {', and '.join(causes)}" if causes else ""
+    message = f"This host refuses writes, because no other node takes a copy{because}."
+    return Finding(
+        "writes", Level.ERROR, message, join_advice(*remedies or ["Check the other nodes and their capacity."])
+    )
 
 
 def check_floods(slowed: Sequence[str]) -> list[Finding]:

@@ -12,12 +12,14 @@ from starlette.responses import PlainTextResponse, Response
 from capsa import __version__
 from capsa.api import AsyncClient
 from capsa.api.health.figures import Figures
+from capsa.api.view.gateway_client import GatewayClient
 from capsa.core.health.files import Safety
 from capsa.core.health.readiness import EXPELLED
 from capsa.errors import CapsaError, UnreachableError
 from capsa.frontends.http.operations import Call, Routes
 from capsa.frontends.http.readiness import READINESS_PATH, readiness_response
 from capsa.frontends.request_metrics import BOUNDS_SECONDS, RequestMetrics
+from capsa.runtime import flat_task_group
 
 _HEALTH_SECONDS: Final = 5
 """The timeout for the node's answer to `/healthz`. It is short, because health probes give up quickly too."""
@@ -66,16 +68,21 @@ async def get_metrics(call: Call) -> Response:
 
     The request needs the token, because the metrics contain the members' names.
     """
-    return await metrics_response(call.client, call.request.app.state.requests)
+    state = call.request.app.state
+    return await metrics_response(call.client, state.gateway, state.requests)
 
 
-async def metrics_response(client: AsyncClient, requests: RequestMetrics) -> Response:
+async def metrics_response(client: AsyncClient, gateway: GatewayClient, requests: RequestMetrics) -> Response:
     """Return the response to an authenticated request for `/metrics`, on whichever port."""
-    text = write_metrics(await client.figures()) + write_request_metrics(requests)
+    # Both questions take seconds on a host that is cut off, and Prometheus waits for only ten.
+    async with flat_task_group() as group:
+        figures = group.create_task(client.figures())
+        is_ready = group.create_task(gateway.is_ready())
+    text = write_metrics(figures.result(), is_ready=is_ready.result()) + write_request_metrics(requests)
     return PlainTextResponse(text, media_type=MEDIA_TYPE)
 
 
-def write_metrics(figures: Figures) -> str:
+def write_metrics(figures: Figures, *, is_ready: bool) -> str:
     """Format the node's statistics in Prometheus's text format, for `/metrics`."""
     lines: list[str] = []
 
@@ -88,6 +95,7 @@ def write_metrics(figures: Figures) -> str:
     add("info", "The version of capsa that runs.", ({"version": __version__}, 1))
     add("health", "1 for what 'capsa status' says.", *_one_of(_HEALTHS, "state", figures.health))
     add("safety", "1 for the health status of the files.", *_one_of(Safety, "level", figures.safety))
+    add("ready", "1 if /readyz tells load balancers to use this host.", ({}, int(is_ready)))
     add("disk_failed", "1 if a write to the disk failed: nothing new is stored.", ({}, bool(figures.failure) + 0))
     add("disk_full", "1 if the disk accepts no new data.", ({}, figures.full + 0))
     add("disk_size_bytes", "Size of the data directory's disk.", ({}, figures.disk_size))
