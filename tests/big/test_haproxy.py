@@ -23,11 +23,12 @@ from tests.frontends.s3.hosts import ask, cluster, connect
 
 pytestmark = pytest.mark.big
 CONFIGURATION = Path(__file__).parents[2] / "packages" / "haproxy" / "haproxy.cfg"
+PROGRAM = shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin")
 URL = "https://127.0.0.1:8443"
 
 
 @contextmanager
-def haproxy(folder, hosts, authorities, further_lines=""):
+def haproxy(folder, hosts, authorities):
     """Run HAProxy with only the addresses and files changed, and yield the certificate that clients trust."""
     folder.mkdir()
     shutil.copy(own_certificate(folder, SystemClock()).path, folder / "front.pem")
@@ -39,8 +40,8 @@ def haproxy(folder, hosts, authorities, further_lines=""):
     for old, new in changes.items():
         assert old in text
         text = text.replace(old, new)
-    (folder / "haproxy.cfg").write_text(text + further_lines)
-    command = [shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin"), "-db", "-f", folder / "haproxy.cfg"]
+    (folder / "haproxy.cfg").write_text(text)
+    command = [PROGRAM, "-db", "-f", folder / "haproxy.cfg"]
 
     def answers():
         with suppress(ConnectionError):
@@ -92,6 +93,7 @@ def test_no_request_fails_in_a_rolling_restart(tmp_path, hosts):
             one.result()
 
         hosts[0].node.kill()
+        until(lambda: log.read_text().rfind("capsa/store1 is DOWN") > log.read_text().rfind("capsa/store1 is UP"))
         assert all(bucket.get(name) for name in bucket.names()[:20])
         assert all(f"] {host.home.name} " in log.read_text() for host in hosts)
         assert "Signature" not in log.read_text()
@@ -104,11 +106,9 @@ def test_a_host_with_an_unknown_certificate_gets_no_request(tmp_path, hosts):
 
 @pytest.fixture
 def balanced(tmp_path, hosts):
-    """A bucket behind a load balancer that also names a host whose name does not resolve, and the trusted file."""
+    """A bucket behind the load balancer, and the certificate that its clients trust."""
     key = run_well(hosts[0].home, "access", "add", "app", "--all-folders", "--shared", *ALL).last
-    # The name has an empty label, so no name server is asked.
-    unknown = "    server store4 gone..invalid:4750 ca-file store1.pem\n"
-    with haproxy(tmp_path / "haproxy", hosts, [host.authority for host in hosts], unknown) as trusted:
+    with haproxy(tmp_path / "haproxy", hosts, [host.authority for host in hosts]) as trusted:
         bucket = Bucket(Program(None, URL, key=key).client(verify=trusted), "films")
         bucket.create_bucket()
         yield bucket, trusted
@@ -145,6 +145,13 @@ def test_an_object_may_have_more_metadata_than_haproxy_allows_by_default(balance
         ["curl", "-sf", "--noproxy", "*", "--cacert", balanced[1], link], capture_output=True, check=True
     )
     assert fetched.stdout == b"film"
+
+
+def test_haproxy_accepts_a_host_whose_name_does_not_resolve(tmp_path, balanced):
+    file = tmp_path / "haproxy" / "haproxy.cfg"
+    file.write_text(file.read_text() + "    server store4 gone.invalid:4750 ca-file store1.pem\n")
+    # Without a network, no name server is asked.
+    subprocess.run(["unshare", "--net", PROGRAM, "-c", "-f", file], check=True)
 
 
 def test_the_configuration_has_the_settings_that_only_other_versions_or_faults_exercise():

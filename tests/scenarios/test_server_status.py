@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from capsa.api.health.assessment import assess
+from capsa.api.home.node_status import ask_status
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.control.status import DescribeStanding
 from capsa.core.health.files import Safety
@@ -165,8 +166,9 @@ def test_hosts_that_run_full_together_are_never_all_out_of_service(tmp_path):
     async def story(hosts):
         for home in hosts.homes:
             hosts.set_free_space(home, 0.001)
-            with pytest.raises(CapsaError):
-                await hosts.write(home, "refused", 300_000)
+        # A status measures the disk, so each host knows that it is full before it has heard that of the others.
+        for home in hosts.homes:
+            assert (await hosts.command(home, lambda connection: ask_status(connection.link))).full
         for _ in range(20):
             assert None in await unreadiness_of(hosts)
             await asyncio.sleep(0.1)
