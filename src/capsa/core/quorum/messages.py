@@ -9,7 +9,7 @@ from msgspec import Meta
 
 from capsa.core.catalog.heads import Head, SeenHead
 from capsa.core.ids import NodeId
-from capsa.core.messages import LIST_MAX, Blobs, Count, Done, Ids, Request
+from capsa.core.messages import LIST_MAX, Blobs, Count, Done, Ids, Pong, Request
 from capsa.core.quorum.hosts import HostSet
 from capsa.core.quorum.votes import Vote
 
@@ -44,7 +44,7 @@ class ExchangeHeads(Request["ExchangeHeads"], frozen=True, array_like=True):
         return {one.device: one.sequence for one in self.sequences}
 
 
-class TakeTurn(Request[Done], frozen=True, array_like=True):
+class TakeTurn(Request[Pong], frozen=True, array_like=True):
     """Wait until the servers that asked earlier have ended their turns to commit, or have run out of time."""
 
     code = 86
@@ -54,7 +54,7 @@ class TakeTurn(Request[Done], frozen=True, array_like=True):
     """How long the turn may last."""
 
 
-class EndTurn(Request[Done], frozen=True, array_like=True):
+class EndTurn(Request[Pong], frozen=True, array_like=True):
     """End a turn, or stop waiting for it."""
 
     code = 87

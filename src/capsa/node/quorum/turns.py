@@ -14,7 +14,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.ids import NodeId
-from capsa.core.messages import Done
+from capsa.core.messages import Pong
 from capsa.core.quorum.messages import TURN_MILLISECONDS_MAX, EndTurn, TakeTurn
 from capsa.errors import CapsaError, RefusedError
 from capsa.net.pool import Pool
@@ -150,4 +150,4 @@ class Turns(Component):
             await self._queue.take(node, message)
         else:
             self._queue.end(node, message.number)
-        return Done(), ()
+        return Pong(), ()
