@@ -107,6 +107,8 @@ class PeerDisks(TaskOwner):
         def note_overdue() -> None:
             wait.is_overdue = True
             self.suspect(node)
+            # The disk may have been reported as bad since these requests began.
+            self.review_waits()
 
         timer = asyncio.get_running_loop().call_later(self._timing.slow_disk, note_overdue) if needs_disk else None
         deadline = asyncio.timeout(None)
