@@ -10,9 +10,7 @@ from unittest import mock
 
 import pytest
 
-from capsa.api.view.objects import ObjectView
 from capsa.api.view.top_folders import change_rules, cors_rules_of
-from capsa.api.view.uploads import LIFETIME_SECONDS, NoUploadError
 from capsa.client.commit.holders import NoHolderError
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.encode.intake import PLAIN_BUFFERS
@@ -21,7 +19,7 @@ from capsa.core.catalog.labels import CorsRule, FolderRules, Labels, labels_of
 from capsa.errors import CapsaError, LostConnectionError
 from capsa.testing.world.inspection import holdings, lose_disk
 from tests.node.network import noise
-from tests.scenarios.programs import DESTROYER, KEEPER, in_street, pieces_of
+from tests.scenarios.programs import DESTROYER, KEEPER, in_street
 from tests.variants import few
 
 pytestmark = pytest.mark.gate
@@ -100,21 +98,6 @@ def test_senders_that_stall_do_not_stop_the_others(tmp_path):
         for task in stalled:
             task.cancel()
         await asyncio.wait(stalled)
-
-    in_street(tmp_path, lambda street: street.run("ann", work))
-
-
-def test_an_unfinished_upload_expires(tmp_path):
-    async def work(program):
-        uploads, view = program.uploads, await program.view()
-        upload = await uploads.begin(view, "b/k", (), 0, None)
-        await uploads.add_part(view, upload, 1, pieces_of(noise(100_000)), lambda piece: None, Labels)
-        assert await uploads.all(view, "b/") == [upload]
-        with mock.patch.object(ObjectView, "now", view.now + LIFETIME_SECONDS):
-            with pytest.raises(NoUploadError):
-                await uploads.find(view, "b/k", upload.id)
-            assert await uploads.all(view, "b/") == []
-        assert not list((tmp_path / "ann" / "uploads").iterdir())
 
     in_street(tmp_path, lambda street: street.run("ann", work))
 

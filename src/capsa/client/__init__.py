@@ -8,5 +8,6 @@ It stores and fetches everything through the local node, to which `link` connect
 - `copies` counts and verifies copies, `needs` says which data must be kept, and `drill` runs a test restore.
 - `bin` restores removed files, and `compaction` frees space in packs.
 - `thumbnails` stores previews of images, and `publications` shares folders with the other members.
+- `uploads` keeps the state of unfinished S3 multipart uploads.
 - `members` signs the records of who belongs to the network, and `shared_keys` stores the access keys of all hosts.
 """

@@ -10,6 +10,7 @@
   parses the requests of S3 and WebDAV.
 - For people: `keystore` protects the owner's keys, `health` diagnoses problems, and `text` parses and formats.
 - For programs: `access` defines their access keys, and `shared_keys` stores those that all hosts accept.
+  `uploads` stores their unfinished multipart uploads.
 - Used by all: `ids`, `keys`, `signatures`, `encryption`, `compression`, `encoding`, `batches`, `meters`, `time_left`
   and `seeded_random`.
 """

@@ -31,7 +31,10 @@ COPIES_MAX: Final = 255
 RETAIN_UNTIL_MAX: Final = 2**63 - 1
 PAGE_MARK: Final = b"page"
 """The prefix of the ids of claims on catalog pages. Holders accept such claims even beyond their storage limits."""
+UPLOAD_TIME_SIZE: Final = 5
+"""The length of the start time with which the claim id of a multipart upload begins."""
 
+_UPLOAD_MARK_SIZE: Final = 4
 _COUNTER_SIZE: Final = 4
 _KIND_CLAIM: Final = "claim"
 _KIND_RELEASE: Final = "release"
@@ -192,6 +195,20 @@ def page_claim(random: ClaimId) -> ClaimId:
 def is_page_claim(claim: bytes) -> bool:
     """Whether a claim id has the prefix that marks claims on catalog pages."""
     return claim.startswith(PAGE_MARK)
+
+
+def upload_claim(random: ClaimId, owner: OwnerId, begun: int) -> ClaimId:
+    """Turn a random claim id into one for a multipart upload, which begins with a Unix time and a mark of its owner.
+
+    No claim with such an id is ever signed. The mark lets all of the owner's nodes recognise the id without any record.
+    """
+    prefix = begun.to_bytes(UPLOAD_TIME_SIZE, "big") + owner[:_UPLOAD_MARK_SIZE]
+    return ClaimId(prefix + random[len(prefix) :])
+
+
+def is_upload_claim(claim: bytes, owner: OwnerId) -> bool:
+    """Whether a claim id has the mark of this owner's multipart uploads."""
+    return claim.startswith(owner[:_UPLOAD_MARK_SIZE], UPLOAD_TIME_SIZE)
 
 
 def make_part(key: SigningKey, network: NetworkId, home: NodeId, number: int, items: Sequence[ClaimItem]) -> ClaimPart:

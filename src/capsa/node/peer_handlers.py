@@ -245,7 +245,7 @@ class PeerHandlers(Component):
         except NoSpaceError as refusal:
             await self._allowance.put(owner, claim, batch, refusal)
         if self._unclaimed.is_abandoned(claim):
-            await self._collector.abandon_released([claim])
+            await self._collector.abandon_released([claim], owner)
         self._transfers.taken(session.peer.node, len(payload))
         return PutDone(), ()
 
@@ -386,7 +386,8 @@ class PeerHandlers(Component):
             raise NotMemberError("The owner of this release is not a member of the network.")
         await self._store.release(note)
         await self._releases.ended(note)
-        await self._collector.abandon_released(self._unclaimed.note_released(note.claims, note.owner))
+        abandoned = self._unclaimed.note_released(note.claims, note.owner)
+        await self._collector.abandon_released([*abandoned, *self._collector.own_uploads(note.claims)], note.owner)
         return Released(), ()
 
     async def _get(self, session: Session, message: Get, payload: memoryview) -> Answer:

@@ -26,7 +26,7 @@ from capsa.core.catalog.notes import as_entries, attributes_of, describe
 from capsa.core.catalog.removals import Marker, Note, Tombstone, decode_removal
 from capsa.core.catalog.view import PathView
 from capsa.core.encoding import encode
-from capsa.core.files.uploads import PartRecord, UploadRecord, open_record, seal_record
+from capsa.core.files.uploads import PartRecord, UploadRecord, open_record
 from capsa.core.keys import OwnerKeys
 from capsa.errors import IntegrityError, RefusedError, UsageError
 from tests.core.catalog.samples import DESKTOP, LAPTOP, removal, version
@@ -99,7 +99,6 @@ def test_a_marker_is_frozen_and_neither_a_removal_nor_a_note_is_one():
 def test_the_records_of_uploads_are_frozen_and_open_only_in_their_place(name, kind):
     vector = VECTORS[name]
     sealed, record = bytes.fromhex(vector["sealed"]), msgspec.convert(vector["fields"], kind)
-    assert seal_record(KEYS, vector["place"], record, sealed[:12]) == sealed
     assert open_record(KEYS, vector["place"], kind, sealed) == record
     for place, data in ((vector["place"] + "0", sealed), (vector["place"], sealed[:-1]), (vector["place"], b"")):
         with pytest.raises(IntegrityError):

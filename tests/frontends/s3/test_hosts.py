@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from base64 import b64encode
+from concurrent.futures import ThreadPoolExecutor
+from copy import copy
 
 import pytest
 
@@ -12,7 +14,7 @@ from capsa.api.web.endpoint import read_token
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.cli.networks import until
 from tests.frontends.http.conftest import Site
-from tests.frontends.s3.conftest import ALL, MIB, Bucket, Program, answer_of, code_of, up
+from tests.frontends.s3.conftest import ALL, MIB, Bucket, Program, answer_of, code_of, refused, up
 from tests.frontends.s3.hosts import ask, cluster
 from tests.frontends.s3.uploads import FIRST, Upload
 
@@ -162,6 +164,44 @@ def test_an_unfinished_multipart_upload_does_not_degrade_the_status(tmp_path):
             first.node.stop()
             first.up()
         upload.complete()
+
+
+@pytest.mark.safety
+def test_an_upload_continues_on_any_host_through_a_kill_and_a_rolling_restart(tmp_path):
+    with cluster(tmp_path, 3, copies=1) as hosts:
+        store_film(hosts[0], key := shared_key(hosts[0]))
+        buckets = [Bucket(host.program(key).s3, "films") for host in hosts]
+        upload = Upload(buckets[0], Metadata={"a": "b"}, Tagging="c=d")
+        for number, (host, bucket) in enumerate(zip(hosts, buckets, strict=True), 1):
+            listed = bucket.list_multipart_uploads(Prefix="k")["Uploads"]
+            assert [one["UploadId"] for one in listed] == [upload.named["UploadId"]]
+            upload.through(bucket).send(number, FIRST[number:])
+            host.node.stop()
+            host.up()
+            for other in hosts:
+                until(other.is_ready)
+        upload.through(buckets[0]).send(4, b"end")
+        hosts[0].node.kill()
+        assert len(buckets[1].list_parts(**upload.named)["Parts"]) == 4
+        first, retried = (upload.through(bucket).complete(IfNoneMatch="*") for bucket in buckets[1:])
+        assert first["ETag"] == retried["ETag"]
+        with refused("NoSuchUpload"):
+            buckets[2].abort_multipart_upload(**upload.named)
+        assert buckets[2].versions("k") == [FIRST[1:] + FIRST[2:] + FIRST[3:] + b"end"]
+        assert buckets[2].head_object(Key="k")["Metadata"] == {"a": "b"}
+        assert buckets[2].get_object_tagging(Key="k")["TagSet"] == [{"Key": "c", "Value": "d"}]
+
+
+@pytest.mark.safety
+def test_simultaneous_completions_on_all_hosts_succeed_and_make_one_version(tmp_path):
+    with cluster(tmp_path, 3, copies=2) as hosts, ThreadPoolExecutor(3) as pool:
+        store_film(hosts[0], key := shared_key(hosts[0]))
+        buckets = [Bucket(host.program(key).s3, "films") for host in hosts]
+        buckets[0].put_bucket_versioning(VersioningConfiguration={"Status": "Enabled"})
+        (upload := Upload(buckets[0])).send(1, FIRST)
+        answers = pool.map(Upload.complete, [copy(upload).through(bucket) for bucket in buckets])
+        assert len({answer["VersionId"] for answer in answers}) == 1
+        assert buckets[1].versions("k") == [FIRST]
 
 
 def test_no_program_reads_or_plants_a_shared_key(program):

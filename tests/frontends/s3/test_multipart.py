@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 from boto3.s3.transfer import TransferConfig
 
-from tests.frontends.cli.inprocess import run_well
+from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.s3.conftest import MIB, answer_of, code_of, refused
 from tests.frontends.s3.uploads import FIRST, Upload
 from tests.node.network import noise
@@ -75,7 +75,6 @@ def test_a_part_that_ends_after_an_abort_leaves_nothing(program, bucket):
         connection.send(FIRST[-1:])
         assert code_of(answer_of(connection)) == (404, "NoSuchUpload")
     assert "Uploads" not in bucket.list_multipart_uploads()
-    assert not (program.home / "uploads" / upload.named["UploadId"]).exists()
 
 
 def test_an_id_names_no_other_file_and_no_other_object(bucket):
@@ -102,3 +101,24 @@ def test_nothing_of_a_part_lies_in_the_home_in_the_clear(program, bucket):
     Upload(bucket, "my-secret-name").send(1, secret * 100_000)
     stored = [path.read_bytes() for path in program.home.rglob("*") if path.is_file()]
     assert not [data[:20] for data in stored if secret in data or b"my-secret-name" in data]
+
+
+def test_parts_are_listed_in_pages(bucket):
+    upload = Upload(bucket)
+    for number in (10_000, 2, 10):
+        upload.send(number, b"part")
+    for marker, numbers, is_truncated in ((0, [2, 10], True), (2, [10, 10_000], False), (99_999, [], False)):
+        page = bucket.list_parts(**upload.named, MaxParts=2, PartNumberMarker=marker)
+        assert ([one["PartNumber"] for one in page.get("Parts", ())], page["IsTruncated"]) == (numbers, is_truncated)
+
+
+def test_the_notes_of_uploads_are_neither_listed_nor_reached_as_files(program, bucket):
+    (upload := Upload(bucket)).send(1, b"part")
+    Upload(bucket, "open").send(1, b"part")
+    upload.complete()
+    identifier = upload.named["UploadId"]
+    for path in (f"/.capsa-uploads/{identifier}", f"/.capsa-parts/{identifier}/00001"):
+        assert {program.ask(method, path).status for method in ("GET", "PUT", "DELETE")} <= {400, 403, 404}
+    assert b".capsa-" not in program.ask("GET", "/").body
+    for command in (("ls",), ("du",), ("bin", "list"), ("find", "capsa"), ("status",)):
+        assert ".capsa-" not in str(run(program.home, *command).documents)

@@ -16,6 +16,11 @@ class Upload:
     def send(self, number, data):
         self.etags[number] = self.bucket.upload_part(**self.named, PartNumber=number, Body=data)["ETag"]
 
+    def through(self, bucket):
+        """Send the next requests to the same bucket on another host."""
+        self.bucket = bucket
+        return self
+
     def complete(self, *numbers, **options):
         parts = [{"PartNumber": number, "ETag": self.etags[number]} for number in numbers or sorted(self.etags)]
         return self.bucket.complete_multipart_upload(**self.named, MultipartUpload={"Parts": parts}, **options)

@@ -18,6 +18,7 @@ from tests.fuzz.targets import (
     store,
     text,
     thumbnails,
+    uploads,
     web,
     wire,
 )
@@ -37,4 +38,5 @@ TARGETS: Final[list[Target]] = [
     *text.TARGETS,
     *notes.TARGETS,
     *thumbnails.TARGETS,
+    *uploads.TARGETS,
 ]

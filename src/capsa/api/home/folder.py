@@ -16,7 +16,7 @@
     spent            the index of catalog pages without files; may be deleted
     access.json      the access keys for programs
     access.removed   the ids of removed shared access keys
-    uploads/         those programs' unfinished uploads
+    uploads/         unfinished uploads of release 0.6.0, until they are imported
     kept.json        when the scheduled backups ran
     invited.until    when the last invite that was made here expires
     joining.json     the outcome of the web UI's last attempt to join a friend

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.view.guard import CatalogContext, Guard, LoadCatalog
-from capsa.client.commit.changes import UNPLACED, Change, Changed, ClashError, NewVersion
+from capsa.client.commit.changes import UNPLACED, Change, Changed, ClashError, NewNote, NewVersion
 from capsa.client.encode.intake import Content, Destination, Intake, IntakeBuffers, Observer
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.access import Right
@@ -253,8 +253,10 @@ class ObjectView:
         await mover.require_separate_copies(f"{name} was stored", {arrival.claim.id})
         return copied
 
-    async def record(self, name: str, arrival: NewVersion, condition: Condition | None) -> VersionEntry:
-        """Commit a prepared object version to the catalog, if the precondition holds."""
+    async def record(
+        self, name: str, arrival: NewVersion, condition: Condition | None, note: NewNote | None = None
+    ) -> VersionEntry:
+        """Commit a prepared object version to the catalog, together with any note, if the precondition holds."""
         keeping = VersionPolicy.UNREPLACEABLE if is_replaceable(arrival.entry) else VersionPolicy.ALL
 
         def decide(view: PathView) -> Edit:
@@ -262,7 +264,7 @@ class ObjectView:
             return histories.overwrite(view, keeping, self.now, folder=_is_folder(name))
 
         changed = await self.submit(
-            Change(arrival.entry.key, decide, arrival, condition is not None, needs_holder=True)
+            Change(arrival.entry.key, decide, arrival, condition is not None, needs_holder=True, note=note)
         )
         assert changed.version is not None
         return changed.version

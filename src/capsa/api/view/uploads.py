@@ -1,97 +1,76 @@
 """S3 multipart uploads. Each part is encrypted as it arrives, so completion only writes tree pages and claims.
 
-The data directory's `uploads` folder has a subfolder for each upload, with encrypted records of the upload and its
-parts, so that uploads survive a restart. An upload's id is the id of the claim under which its blocks wait, and begins
-with the upload's start time.
+An upload is in the catalog (`capsa.core.uploads`), so any of the owner's hosts can list, continue, complete and abort
+it. Whichever host ends an upload releases its claim id, and all nodes then delete the blocks that no file has claimed.
 """
 
 from __future__ import annotations
 
 import asyncio
-import re
-import shutil
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, field
+from contextlib import asynccontextmanager
+from math import inf
 from pathlib import Path
 from typing import Final
 
-from blake3 import blake3
-from msgspec import Struct
+from msgspec.structs import replace
 
-from capsa.api.home.connection import CommandContext
 from capsa.api.view.objects import Condition, ObjectView
-from capsa.client.encode.intake import Content, Destination, Observer
-from capsa.client.files.media import HEAD_SIZE
+from capsa.api.view.upload_folder import FOLDER, import_uploads
+from capsa.client.commit.changes import NewNote
+from capsa.client.commit.holders import NoHolderError
+from capsa.client.encode.intake import Destination, Observer
+from capsa.client.uploads.blocks import fetch_records, free_blocks, free_blocks_once, store_record
+from capsa.client.uploads.hashes import RunningHash, RunningHashes
+from capsa.client.uploads.notes import adding, begin_note, end_note, look_up_upload, part_note, read_parts, read_uploads
 from capsa.core.access import DeniedError, Right
-from capsa.core.batches import BATCH_MAX, batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import Checksum, Labels, Tags
-from capsa.core.encryption import padme
-from capsa.core.files.chunks import open_chunk
+from capsa.core.claims import upload_claim
+from capsa.core.control.commands import Route
+from capsa.core.control.uploads import CheckUploadRules
 from capsa.core.files.exact_names import path_of_name, stored_form
-from capsa.core.files.pages import CHUNK_SIZE, INLINE_SIZE_MAX, BlockRef
-from capsa.core.files.uploads import NONCE_SIZE, PartRecord, UploadRecord, open_record, seal_record
-from capsa.core.ids import CLAIM_ID_SIZE, Buffer, ClaimId
-from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError, from_os_error
-from capsa.platform.durable_files import remove_file, sync_folder
-from capsa.runtime import Lane, in_parallel
-from capsa.stores.ownership import make_folder, write_file
+from capsa.core.files.pages import BlockRef
+from capsa.core.files.private import SECRET_SIZE
+from capsa.core.ids import Buffer, ClaimId
+from capsa.core.uploads import (
+    PARTS_MAX,
+    NoUploadError,
+    Part,
+    PartContent,
+    Upload,
+    UploadOptions,
+    has_expired,
+    parse_upload_id,
+    paths_of_expired,
+    paths_of_unexpired,
+)
+from capsa.errors import BusyError, CapsaError
+from capsa.stores.base import PENDING_SECONDS
 from capsa.suppression import suppress_and_log
 
-FOLDER: Final = "uploads"
-LIFETIME_SECONDS: Final = 6 * 86400
-"""The time after which an unfinished multipart upload expires. Nodes keep unclaimed blocks for one day longer."""
 UPLOADS_MAX: Final = 10_000
-_RECORD: Final = "upload"
-_TIME_SIZE: Final = 5
-_ID: Final = re.compile(f"[0-9a-f]{{{2 * CLAIM_ID_SIZE}}}")
+SWEEP_SECONDS: Final = 60
+"""How often, at most, a host counts the unfinished uploads, and looks for those that have expired or ended."""
 _HASHED_AT_ONCE: Final = 256 * 1024 * 1024
 """The bytes of a multipart upload after which one request stops advancing the whole file's hash, and returns."""
-_SWEEP_SECONDS: Final = 60
-
-
-class NoUploadError(NotFoundError):
-    """An upload was never begun, is over, or has expired."""
-
-    def __init__(self) -> None:
-        super().__init__("There is no such upload: it has finished or expired.", "Begin it again.")
-
-
-class Upload(Struct, frozen=True):
-    """A multipart upload that a client has begun, and has neither completed nor aborted."""
-
-    id: str
-    record: UploadRecord
-
-    @property
-    def begun(self) -> int:
-        """Return the Unix time at which the upload began."""
-        return _begun(self.id)
-
-    @property
-    def claim(self) -> ClaimId:
-        return ClaimId(bytes.fromhex(self.id))
-
-
-@dataclass
-class _RunningHash:
-    """The running BLAKE3 hash of a multipart upload, which must process the parts in order."""
-
-    turn: asyncio.Lock = field(default_factory=asyncio.Lock)
-    hasher: blake3 = field(default_factory=blake3)
-    hashed: list[bytes] = field(default_factory=list)
-    """A fingerprint of each part hashed so far, which reveals whether the part was replaced later."""
-    head: bytes = b""
 
 
 class Uploads:
-    """This computer's unfinished multipart uploads. Each belongs to the access key that began it."""
+    """One host's access to the owner's unfinished multipart uploads. Each belongs to the access key that began it.
 
-    def __init__(self, root: Path) -> None:
-        self._folder = root / FOLDER
-        self._progress: dict[str, _RunningHash] = {}
-        self._swept = 0.0
+    Methods raise `NoUploadError` if an upload has ended, on whichever host.
+    """
+
+    def __init__(self, root: Path | None = None) -> None:
+        """`root` is the data directory, if it may contain uploads that release 0.6.0 began."""
+        self.hashes = RunningHashes()
+        self._old_folder = root and root / FOLDER
+        self._importing = asyncio.Lock()
+        self._swept_at = -inf
+        self._expired_until = -inf
+        """The Unix time up to which this host has freed the blocks of expired uploads."""
+        self._counted_at = -inf
         self._count = 0
 
     async def begin(
@@ -105,53 +84,47 @@ class Uploads:
     ) -> Upload:
         """Begin a multipart upload. `sums` selects the algorithm and type of the object's checksum."""
         to, connection = await view.destination(name, retain_until), view.sight.connection
-        if self._count >= UPLOADS_MAX or abs(view.now - self._swept) > _SWEEP_SECONDS:
-            self._count = len(await self._sweep(view))
-        if self._count >= UPLOADS_MAX:
-            raise BusyError(f"{UPLOADS_MAX:,} uploads are unfinished.", "Complete or abort some.")
-        self._count += 1
+        await self._sweep(view)
+        await self._count_new_upload(view)
+        claim = upload_claim(to.claim, connection.keys.owner, int(view.now))
+        options = UploadOptions(to.copies, to.secret, retain_until, headers, tags)
+        secret = connection.entropy.take(SECRET_SIZE)
+        record = await store_record(connection.link, claim, options, secret=secret, copies=to.copies)
         algorithm, composite = (sums.algorithm, sums.composite) if sums else ("", False)
-        record = UploadRecord(
-            name, view.guard.key.id, to.copies, to.secret, retain_until, headers, algorithm, composite, tags
-        )
-        upload = Upload((int(view.now).to_bytes(_TIME_SIZE, "big") + to.claim[_TIME_SIZE:]).hex(), record)
-        await view.sight.files.journal.note_parts(upload.claim)
-        await self._write(connection, upload.id, _RECORD, record)
+        upload = Upload(claim, name, view.guard.key.id, algorithm, composite, record)
+        await _commit(view, upload, begin_note(upload), [record], await _promised_copies(view, options))
         return upload
 
     async def find(self, view: ObjectView, name: str, identifier: str) -> Upload:
-        """Look up a multipart upload by object name and id. Raises `NoUploadError`.
+        """Look up a multipart upload by object name and id.
 
         Using another access key's upload requires delete permission.
         """
         await view.rules(name)
         view.guard.key.check_reach(stored_form(name))
-        is_due = _ID.fullmatch(identifier) and view.now < _begun(identifier) + LIFETIME_SECONDS
-        found = await self._read(view.sight.connection, identifier, [_RECORD], UploadRecord) if is_due else []
-        if not found or found[0].name != name:
+        if (claim := parse_upload_id(identifier)) is None:
             raise NoUploadError
-        if found[0].program != view.guard.key.id and Right.DELETE not in view.guard.key.rights:
+        await self._sweep(view)
+        if (upload := await _look_up_open(view, claim)) is None or upload.name != name:
+            view.sight.contents.check_whole("It is not known whether this upload exists")
+            raise NoUploadError
+        if upload.program != view.guard.key.id and Right.DELETE not in view.guard.key.rights:
             raise DeniedError("Another program began this upload.")
-        return Upload(identifier, found[0])
+        return upload
 
     async def all(self, view: ObjectView, prefix: str) -> list[Upload]:
         """List the unfinished uploads whose object names begin with a prefix, sorted by name and then by age."""
-        within, found = view.guard.narrow(stored_form(prefix)), []
-        for identifier in await self._sweep(view):
-            with suppress(IntegrityError):
-                records = await self._read(view.sight.connection, identifier, [_RECORD], UploadRecord)
-                found += [Upload(identifier, one) for one in records if one.name.startswith(prefix)]
-        reached = (one for one in found if within == stored_form(prefix) or one.record.name.startswith(within))
-        return sorted(reached, key=lambda one: (one.record.name, one.id))
+        within = view.guard.narrow(stored_form(prefix))
+        await self._sweep(view)
+        view.sight.contents.check_whole("The listing would be incomplete")
+        unfinished = await read_uploads(view.sight.contents, paths_of_unexpired(view.now))
+        found = (one for one in unfinished if one.name.startswith(prefix))
+        reached = (one for one in found if within == stored_form(prefix) or one.name.startswith(within))
+        return sorted(reached, key=lambda one: (one.name, one.claim))
 
-    async def parts(self, view: ObjectView, upload: Upload, numbers: Sequence[int]) -> list[PartRecord]:
-        """Return the records of the parts with the given numbers, skipping parts that have not been received."""
-        return await self._read(view.sight.connection, upload.id, [str(one) for one in numbers], PartRecord)
-
-    async def numbers(self, view: ObjectView, upload: Upload) -> list[int]:
-        """Return the numbers of the parts that have come, in order."""
-        names = await view.sight.connection.workers.run(Lane.READ, _names_in, self._folder / upload.id)
-        return sorted(int(name) for name in names if name.isdecimal())
+    async def parts(self, view: ObjectView, upload: Upload, after: int = 0, limit: int = PARTS_MAX) -> list[Part]:
+        """Return the first `limit` parts that have come whose numbers are greater than `after`, in order."""
+        return await read_parts(view.sight.contents, upload.claim, after, limit)
 
     async def add_part(
         self,
@@ -161,189 +134,177 @@ class Uploads:
         pieces: AsyncIterator[Buffer],
         observe: Observer,
         finish: Callable[[], Labels],
-    ) -> PartRecord:
+    ) -> Part:
         """Store one part of a multipart upload durably, replacing any earlier part with the same number.
 
         `observe` is called with the bytes as they arrive. `finish` is called after the last byte, to verify the data
-        and return its checksums.
+        and return its checksums. In a cluster that wants copies, another node has the part when this returns.
         """
-        record, connection = upload.record, view.sight.connection
-        await view.guard.check_change(view.sight, stored_path := path_of_name(record.name), Right.ADD)
-        to = Destination(stored_path, upload.claim, record.copies, record.secret)
-        try:
-            chunks = await view.sight.files.intake(to, view.room).take_part(pieces, observe)
-        except CapsaError:
-            # If the upload was aborted, the node refuses its blocks, so report that cause instead.
-            await self.find(view, record.name, upload.id)
-            raise
-        sums = finish()
-        view.guard.check_valid()
-        algorithm, checksum = (sums.checksum.algorithm, sums.checksum.value) if sums.checksum else ("", b"")
-        part = PartRecord(number, int(view.now), sums.md5, algorithm, checksum, tuple(chunks))
-        await self._write(connection, upload.id, str(number), part)
+        link = view.sight.connection.link
+        await view.guard.check_change(view.sight, stored_path := path_of_name(upload.name), Right.ADD)
+        async with self._reporting_end(view, upload):
+            [options] = await fetch_records(link, UploadOptions, [upload.record])
+            promised = await _promised_copies(view, options)
+            route = Route.HOME_AND_HOLDERS if promised else Route.HOME
+            to = Destination(stored_path, upload.claim, options.copies, options.secret)
+            chunks = await view.sight.files.intake(to, view.room).take_part(pieces, observe, route)
+            sums = finish()
+            view.guard.check_valid()
+            content = PartContent(tuple(chunks))
+            record = await store_record(link, upload.claim, content, secret=to.secret, copies=to.copies, route=route)
+            algorithm, checksum = (sums.checksum.algorithm, sums.checksum.value) if sums.checksum else ("", b"")
+            size = sum(chunk.length for chunk in chunks)
+            part = Part(number, int(view.now), size, sums.md5, algorithm, checksum, record)
+            await _commit(view, upload, part_note(upload.claim, part), [*chunks, record], promised)
         with suppress_and_log(CapsaError, reason="Completing the upload reports any error that persists."):
             await self._hash_ahead(view, upload)
         return part
 
     async def complete(
-        self,
-        view: ObjectView,
-        upload: Upload,
-        parts: Sequence[PartRecord],
-        labels: Labels,
-        condition: Condition | None,
+        self, view: ObjectView, upload: Upload, parts: Sequence[Part], labels: Labels, condition: Condition | None
     ) -> VersionEntry:
-        """Store these parts as the object, and end the upload. If that fails, it can be tried again."""
-        record, connection = upload.record, view.sight.connection
-        progress = self._progress.setdefault(upload.id, _RunningHash())
-        async with progress.turn:
-            # The upload may have been completed or aborted while this request waited for the lock.
-            await self.find(view, record.name, upload.id)
-            # Each attempt uses a new claim, because the claim of an earlier attempt may have been released.
-            new = await view.destination(record.name, 0, condition)
-            to = Destination(new.path, new.claim, record.copies, record.secret, record.retain_until)
-            to = await view.with_default_retention(record.name, to)
-            intake = view.sight.files.intake(to, view.room)
-            try:
-                arrival = await view.arrive(
-                    record.name, intake, to, await _content(connection, progress, parts), labels
-                )
-            except CapsaError:
-                await intake.give_up()
-                raise
-            version = await view.record(record.name, arrival, condition)
-            await self._end(connection, upload.id)
-            return version
+        """Store these parts as the object, and end the upload in the same commit. If that fails, it can be tried again.
+
+        The object gets the headers and tags with which the upload began, in addition to `labels`.
+        """
+        running = self.hashes.of(upload.claim)
+        async with running.turn, self._reporting_end(view, upload):
+            # The upload may have been completed or aborted while this request waited for its turn.
+            await view.refresh()
+            if await _look_up_open(view, upload.claim) is None:
+                raise NoUploadError
+            version = await _store_object(view, upload, running, parts, labels, condition)
+        await self._clean_up(view, upload.claim)
+        return version
 
     async def abort(self, view: ObjectView, upload: Upload) -> None:
         """End an upload, and free its blocks."""
-        async with self._progress.setdefault(upload.id, _RunningHash()).turn:
-            await self._end(view.sight.connection, upload.id)
+        async with self._reporting_end(view, upload):
+            await view.submit(adding(end_note(upload.claim)))
+        await self._clean_up(view, upload.claim)
+
+    @asynccontextmanager
+    async def _reporting_end(self, view: ObjectView, upload: Upload) -> AsyncIterator[None]:
+        """Replace any error by `NoUploadError` if the upload has ended meanwhile, because that may be its cause."""
+        try:
+            yield
+        except CapsaError:
+            is_over = False
+            with suppress_and_log(CapsaError, reason="The request's own error is reported."):
+                await view.refresh()
+                is_over = await _is_over(view, upload.claim)
+            if not is_over:
+                raise
+            # This request may have stored blocks after the host that ended the upload freed them.
+            await self._clean_up(view, upload.claim)
+            raise NoUploadError from None
+
+    async def _clean_up(self, view: ObjectView, claim: ClaimId) -> None:
+        self.hashes.drop(claim)
+        await free_blocks(view.sight.files.recorder, [claim])
 
     async def _hash_ahead(self, view: ObjectView, upload: Upload) -> None:
-        """Hash the consecutive parts received so far, so that completion is fast.
+        """Hash the consecutive parts that this host has, so that completion is fast.
 
         Do nothing if another request is hashing.
         """
-        progress, size = self._progress.setdefault(upload.id, _RunningHash()), 0
-        if not progress.turn.locked():
-            async with progress.turn:
-                while size < _HASHED_AT_ONCE and (found := await self.parts(view, upload, [len(progress.hashed) + 1])):
-                    await _hash(view.sight.connection, progress, found[0])
-                    size += found[0].size
+        running, connection, size = self.hashes.of(upload.claim), view.sight.connection, 0
+        if running.turn.locked():
+            return
+        async with running.turn:
+            await view.refresh()
+            while size < _HASHED_AT_ONCE and (found := await self.parts(view, upload, running.parts, 1)):
+                is_next = found[0].number == running.parts + 1
+                if not is_next or not await running.add_if_local(connection.link, connection.workers, found[0]):
+                    return
+                size += found[0].size
 
-    async def _sweep(self, view: ObjectView) -> list[str]:
-        """End the uploads that have expired; return the ids of the others."""
-        self._swept, connection = view.now, view.sight.connection
-        found = [
-            name for name in await connection.workers.run(Lane.READ, _names_in, self._folder) if _ID.fullmatch(name)
-        ]
-        for identifier in (expired := {one for one in found if view.now >= _begun(one) + LIFETIME_SECONDS}):
-            await self._end(connection, identifier)
-        return [one for one in found if one not in expired]
+    async def _count_new_upload(self, view: ObjectView) -> None:
+        """Raise `BusyError` if too many uploads are unfinished. The newest of other hosts may not count yet."""
+        if self._count >= UPLOADS_MAX or abs(view.now - self._counted_at) > SWEEP_SECONDS:
+            self._counted_at = view.now
+            self._count = len(await read_uploads(view.sight.contents, paths_of_unexpired(view.now)))
+        if self._count >= UPLOADS_MAX:
+            raise BusyError(f"{UPLOADS_MAX:,} uploads are unfinished.", "Complete or abort some.")
+        self._count += 1
 
-    async def _end(self, connection: CommandContext, identifier: str) -> None:
-        await connection.workers.run(Lane.DISK, _remove, self._folder / identifier)
-        self._progress.pop(identifier, None)
-        await connection.files().recorder.signer.give_up([ClaimId(bytes.fromhex(identifier))])
+    async def _sweep(self, view: ObjectView) -> None:
+        """Import old uploads once. From time to time, free expired uploads, and forget the hashes of ended ones."""
+        await self._import_old_folder(view)
+        if abs((now := view.now) - self._swept_at) <= SWEEP_SECONDS:
+            return
+        self._swept_at = now
+        with suppress_and_log(CapsaError, reason="A later request frees the expired uploads."):
+            for claim in self.hashes.claims():
+                if await _is_over(view, claim):
+                    self.hashes.drop(claim)
+            # The nodes no longer protect the blocks of uploads that expired earlier than this.
+            paths = paths_of_expired(max(self._expired_until, now - PENDING_SECONDS), now)
+            # Ended uploads are included, because a host may have died between ending an upload and freeing its blocks.
+            expired = await read_uploads(view.sight.contents, paths, even_if_ended=True)
+            await free_blocks_once(view.sight.files.recorder, [upload.claim for upload in expired])
+            self._expired_until = now
 
-    async def _write(
-        self, connection: CommandContext, identifier: str, name: str, record: UploadRecord | PartRecord
-    ) -> None:
-        folder = self._folder / identifier
-        sealed = seal_record(connection.keys, f"{identifier}/{name}", record, connection.entropy.take(NONCE_SIZE))
-
-        def write() -> None:
-            if name == _RECORD:
-                make_folder(self._folder)
-                make_folder(folder)
-                sync_folder(self._folder)
-            write_file(folder / name, sealed)
-
-        try:
-            await connection.workers.run(Lane.DISK, write)
-        except FileNotFoundError:
-            # The upload was completed or aborted while this part was arriving.
-            raise NoUploadError from None
-        except OSError as error:
-            raise from_os_error(error, "The record of an upload cannot be written") from None
-
-    async def _read[R: (UploadRecord, PartRecord)](
-        self, connection: CommandContext, identifier: str, names: Sequence[str], kind: type[R]
-    ) -> list[R]:
-        def read() -> list[R]:
-            records = []
-            for place in (f"{identifier}/{name}" for name in names):
-                with suppress(FileNotFoundError):
-                    records.append(open_record(connection.keys, place, kind, (self._folder / place).read_bytes()))
-            return records
-
-        try:
-            return await connection.workers.run(Lane.READ, read)
-        except OSError as error:
-            raise from_os_error(error, "The record of an upload cannot be read") from None
+    async def _import_old_folder(self, view: ObjectView) -> None:
+        if self._old_folder is None:
+            return
+        async with self._importing:
+            if self._old_folder is not None:
+                await import_uploads(view, self._old_folder)
+                self._old_folder = None
+        await view.refresh()
 
 
-async def _content(connection: CommandContext, progress: _RunningHash, parts: Sequence[PartRecord]) -> Content:
-    chunks = [chunk for part in parts for chunk in part.chunks]
-    if sum(chunk.length for chunk in chunks) <= INLINE_SIZE_MAX:
-        inline = bytearray()
-        await _read_back(connection, chunks, inline.extend)
-        return Content(bytes(inline))
-    # If a part that was already hashed has been replaced or left out, hashing starts again.
-    if progress.hashed != [_part_fingerprint(part) for part in parts[: len(progress.hashed)]]:
-        progress.hasher, progress.hashed, progress.head = blake3(), [], b""
-    for part in parts[len(progress.hashed) :]:
-        await _hash(connection, progress, part)
-    return Content(chunks=chunks, digest=progress.hasher.digest(), head=progress.head)
+async def _look_up_open(view: ObjectView, claim: ClaimId) -> Upload | None:
+    return None if has_expired(claim, view.now) else await look_up_upload(view.sight.contents, claim)
 
 
-async def _hash(connection: CommandContext, progress: _RunningHash, part: PartRecord) -> None:
-    # Work on a copy, so that a failure in the middle of a part does not corrupt the running hash.
-    hasher = progress.hasher.copy()
-
-    def take(plain: Buffer) -> None:
-        hasher.update(plain)
-        if not progress.hashed and not progress.head:
-            progress.head = bytes(plain[:HEAD_SIZE])
-
-    await _read_back(connection, part.chunks, take)
-    progress.hasher = hasher
-    progress.hashed.append(_part_fingerprint(part))
+async def _is_over(view: ObjectView, claim: ClaimId) -> bool:
+    """Whether an upload has certainly expired or ended. One that is only missing may be in an unreadable catalog."""
+    if has_expired(claim, view.now):
+        return True
+    is_known = await look_up_upload(view.sight.contents, claim, even_if_ended=True) is not None
+    return is_known and await look_up_upload(view.sight.contents, claim) is None
 
 
-async def _read_back(connection: CommandContext, chunks: Sequence[BlockRef], take: Observer) -> None:
-    buffer = memoryview(bytearray(padme(CHUNK_SIZE)))
-
-    def open_all(some: Sequence[BlockRef], blocks: Sequence[Buffer]) -> None:
-        for chunk, block in zip(some, blocks, strict=True):
-            take(open_chunk(chunk, block, buffer))
-
-    for some in batched(chunks, BATCH_MAX):
-        try:
-            blocks = await in_parallel(lambda chunk: connection.link.fetch(chunk.id, chunk.length), some)
-        except NotFoundError:
-            # Emptying the bin also deletes the blocks of unfinished uploads.
-            raise NoUploadError from None
-        await connection.workers.run(Lane.CARE, open_all, some, blocks)
+async def _promised_copies(view: ObjectView, options: UploadOptions) -> int:
+    """Return the upload's number of copies if it must survive the loss of this host at all times, and otherwise 0."""
+    if options.copies and (await view.sight.connection.link.ask(CheckUploadRules())).needs_holder:
+        return options.copies
+    return 0
 
 
-def _part_fingerprint(part: PartRecord) -> bytes:
-    return blake3(b"".join(chunk.id for chunk in part.chunks)).digest()
+async def _commit(view: ObjectView, upload: Upload, note: NewNote, blocks: Sequence[BlockRef], copies: int) -> None:
+    """Commit a note. Unless `copies` is 0, raise `NoHolderError` if no other node takes the note and its blocks."""
+    signer = view.sight.files.recorder.signer
+    if copies and not await signer.stage_blocks(upload.claim, copies, [block.id for block in blocks]):
+        raise NoHolderError(upload.name)
+    try:
+        await view.submit(adding(note, needs_holder=copies > 0))
+    except NoHolderError as error:
+        raise error.for_path(upload.name) from None
 
 
-def _begun(identifier: str) -> int:
-    return int(identifier[: 2 * _TIME_SIZE], 16)
-
-
-def _names_in(folder: Path) -> list[str]:
-    with suppress(OSError):
-        return [path.name for path in folder.iterdir()]
-    return []
-
-
-def _remove(folder: Path) -> None:
-    with suppress(OSError):
-        # The record is removed first, because without it the remaining files no longer count as an upload.
-        remove_file(folder / _RECORD)
-    shutil.rmtree(folder, ignore_errors=True)
+async def _store_object(
+    view: ObjectView,
+    upload: Upload,
+    running: RunningHash,
+    parts: Sequence[Part],
+    labels: Labels,
+    condition: Condition | None,
+) -> VersionEntry:
+    connection = view.sight.connection
+    [options] = await fetch_records(connection.link, UploadOptions, [upload.record])
+    # Each attempt uses a new claim, because the claim of an earlier attempt may have been released.
+    new = await view.destination(upload.name, 0, condition)
+    to = Destination(new.path, new.claim, options.copies, options.secret, options.retain_until)
+    to = await view.with_default_retention(upload.name, to)
+    content = await running.finish(connection.link, connection.workers, upload.claim, parts)
+    intake = view.sight.files.intake(to, view.room)
+    try:
+        labels = replace(labels, headers=options.headers, tags=options.tags)
+        arrival = await view.arrive(upload.name, intake, to, content, labels)
+    except CapsaError:
+        await intake.give_up()
+        raise
+    return await view.record(upload.name, arrival, condition, end_note(upload.claim))

@@ -139,14 +139,6 @@ class Journal:
         """
         await self._link.ask(OpenPuts(tuple(map(self._hash, claims)), tuple(claims)))
 
-    async def note_parts(self, claim: ClaimId) -> None:
-        """Record the claim under which the parts of a multipart upload wait, like `note_open`.
-
-        They may wait for days, and become a file under another claim, so the health status ignores them. The node
-        recognises such a put by its name.
-        """
-        await self._link.ask(OpenPuts((claim + claim,), (claim,)))
-
     def _new_claim(self) -> ClaimId:
         return ClaimId(self._entropy.take(CLAIM_ID_SIZE))
 

@@ -101,8 +101,14 @@ class Signer:
         """
         wanting = [claim for claim in claims if claim.copies]
         blocks = {block: size for claim in wanting for block, size in claim.unsigned}
-        for some in batched(blocks, LIST_MAX) if len(blocks) > 1 or sum(blocks.values()) > INLINE_SIZE_MAX else ():
-            request = partial(self._link.ask, Stage(wanting[0].id, wanting[0].copies, tuple(some)))
+        if len(blocks) <= 1 and sum(blocks.values()) <= INLINE_SIZE_MAX:
+            return True
+        return await self.stage_blocks(wanting[0].id, wanting[0].copies, blocks)
+
+    async def stage_blocks(self, claim: ClaimId, copies: int, blocks: Iterable[BlockId]) -> bool:
+        """Send the unclaimed blocks that no other node has to `copies` nodes; return whether each now has a holder."""
+        for some in batched(dict.fromkeys(blocks), LIST_MAX):
+            request = partial(self._link.ask, Stage(claim, copies, tuple(some)))
             if not (await self._link.outages.repeat(request, lambda reply: not reply.complete)).complete:
                 return False
         return True

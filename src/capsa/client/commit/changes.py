@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -24,8 +24,10 @@ from capsa.core.catalog.histories import (
     lamport_for_renewal,
 )
 from capsa.core.catalog.lookup import PathStatus
-from capsa.core.catalog.notes import describe, note_on
-from capsa.core.catalog.view import PathView
+from capsa.core.catalog.notes import describe, make_note, note_on
+from capsa.core.catalog.removals import Note, notes_in
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.ids import NodeId
@@ -62,6 +64,18 @@ class NewVersion(Struct):
         return sum(len(block.data) for block in self.unsent)
 
 
+class NewNote(Struct, frozen=True):
+    """A note (`capsa.core.catalog.notes`) that is about to be committed, if the notes at some path allow that."""
+
+    path: str
+    mark: bytes
+    content: bytes
+    depends_on: str
+    """The path whose notes `check` examines."""
+    check: Callable[[Container[bytes]], None]
+    """Gets the marks of those notes, as they were before the commit. It may raise to refuse the change."""
+
+
 class Change(Struct, frozen=True):
     """A requested change to one path in the catalog."""
 
@@ -76,6 +90,8 @@ class Change(Struct, frozen=True):
     """Whether the write fails unless a holder has its blocks and its catalog entry. Ignored if no copies are wanted."""
     sets_rules: bool = False
     """Whether the change is meant to set or remove a bucket's settings. No other may end its default retention."""
+    note: NewNote | None = None
+    """A note to add, if any. The change and its note are committed or refused together."""
 
     @property
     def is_promised(self) -> bool:
@@ -132,8 +148,7 @@ class ChangeSet:
         async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], HeadReplication | None]:
             changes = [change for change in self._changes if change.path not in self.refused]
             statuses = await _look_up(transaction.before, changes)
-            tried = self._tried.items()
-            if tried and all(_is_committed(one, statuses[path].view, self._tried_as) for path, one in tried):
+            if self._tried and await self._was_committed(transaction.before, statuses):
                 return self._tried, None
             self._tried_as = transaction.next_dot
             self._tried = await self._add_all(transaction, changes, statuses)
@@ -162,6 +177,15 @@ class ChangeSet:
             return changed
         return {path: replace(one, known_by=spread.known_by, withheld=spread.withheld) for path, one in changed.items()}
 
+    async def _was_committed(self, contents: CatalogView, statuses: Mapping[str, PathStatus]) -> bool:
+        """Whether the catalog has the changes of the last commit attempt."""
+        first = self._tried_as
+        if not all(_is_committed(one, statuses[path].view, first) for path, one in self._tried.items()):
+            return False
+        paths = {change.note.path for change in self._changes if change.note and change.path in self._tried}
+        found = await _look_up_notes(contents, paths)
+        return all(any(_is_of_commit(note.dot, first) for note in notes) for notes in found.values())
+
     async def check(self) -> None:
         """Record in `refused` which changes a commit would reject now, without committing anything."""
 
@@ -181,16 +205,22 @@ class ChangeSet:
     ) -> dict[str, Changed]:
         no_holder = await self._find_no_holder(changes)
         changed, files, emptied, now = {}, set[str](), set[str](), transaction.retention_time
+        notes = await _look_up_notes(transaction.before, {change.note.depends_on for change in changes if change.note})
         for change in changes:
             status = statuses[change.path]
             if status.above is None and (above := next((one for one in folders_of(change.path) if one in files), None)):
                 status = replace(status, above=above)
             try:
+                if change.note:
+                    change.note.check({note.mark for note in notes[change.note.depends_on]})
                 edit = _decide(transaction, change, status, now, no_holder)
                 changed[change.path] = one = _add(transaction, change, edit, status)
             except CapsaError as error:
                 self.refused[change.path] = error
                 continue
+            if note := change.note:
+                entry = make_note(note.path, note.mark, note.content, transaction.next_dot, transaction.lamport)
+                transaction.entries.append(entry)
             if one.version is not None and one.version.kind is not Kind.FOLDER:
                 files.add(change.path)
             elif one.version is None and status.view.versions and {*status.view.versions} <= {*one.edit.ended}:
@@ -219,6 +249,14 @@ async def _look_up(contents: CatalogView, changes: Sequence[Change]) -> dict[str
     views = await contents.look_up_all(change.path for change in changes if not change.arrival)
     statuses = await contents.survey(one.path for one in changes if one.arrival or views[one.path].markers)
     return {path: PathStatus(view) for path, view in views.items()} | statuses
+
+
+async def _look_up_notes(contents: CatalogView, paths: Iterable[str]) -> dict[str, list[Note]]:
+    notes: dict[str, list[Note]] = {}
+    for path in sorted(paths):
+        found = await contents.drive(UnionCursor(contents.roots.values(), PathRange.only(path)).next_entries())
+        notes[path] = notes_in(found[1]) if found else []
+    return notes
 
 
 def _decide(
@@ -293,9 +331,12 @@ def _is_committed(changed: Changed, view: PathView, first: Dot) -> bool:
     if changed.edit.relabelled is not None:
         return changed.edit.relabelled in view.versions
     # Another server may have removed the same versions, and only one of two conditional deletions may succeed.
-    dots = (one.dot for one in (*view.removals, *view.markers))
-    is_found = any((dot.device, dot.sequence) == (first.device, first.sequence) for dot in dots)
+    is_found = any(_is_of_commit(one.dot, first) for one in (*view.removals, *view.markers))
     return is_found or not (changed.edit.ended or changed.edit.marker)
+
+
+def _is_of_commit(dot: Dot, first: Dot) -> bool:
+    return (dot.device, dot.sequence) == (first.device, first.sequence)
 
 
 class ClashError(RefusedError):

@@ -190,12 +190,18 @@ class CommitQueue:
                     await self._arrived.wait()
 
     def _take(self) -> list[_Waiting]:
-        """Dequeue the next independent changes: their paths are distinct, and none is inside another."""
+        """Dequeue the next independent changes: their paths are distinct, and none is inside another.
+
+        A change whose note depends on the note of an earlier change waits for the next commit.
+        """
         taken, left = list[_Waiting](), deque[_Waiting]()
-        paths, folders = set[str](), set[str]()
+        paths, folders, noted = set[str](), set[str](), set[str]()
         for one in self._waiting:
             path, above = one.change.path, tuple(folders_of(one.change.path))
             is_free = path not in paths and path not in folders and paths.isdisjoint(above)
+            if note := one.change.note:
+                is_free = is_free and note.depends_on not in noted
+                noted.add(note.path)
             (taken if is_free and len(taken) < LIST_MAX else left).append(one)
             paths.add(path)
             folders.update(above)

@@ -23,6 +23,7 @@ from capsa.client.encode.sealer import Chunk, SealedFile, seal_chunk
 from capsa.client.encode.upload import BUFFERS, Buffers, Upload
 from capsa.client.files.media import HEAD_SIZE, media_type_of
 from capsa.core.batches import BATCH_MAX
+from capsa.core.control.commands import Route
 from capsa.core.encryption import sealed_size
 from capsa.core.files.names import last_part
 from capsa.core.files.pages import MEDIA_TYPE_FOLDER, BlockRef, Root, Shape, name_on_page
@@ -174,13 +175,15 @@ class Intake:
         if self.is_open:
             await self._signer.give_up([self._to.claim])
 
-    async def take_part(self, pieces: AsyncIterator[Buffer], observe: Observer) -> list[BlockRef]:
+    async def take_part(self, pieces: AsyncIterator[Buffer], observe: Observer, route: Route) -> list[BlockRef]:
         """Store a stream on the local node as encrypted chunks, however short it is, and return references to them."""
-        return await self._take(pieces, observe, is_file=False)
+        return await self._take(pieces, observe, is_file=False, route=route)
 
-    async def _take(self, pieces: AsyncIterator[Buffer], observe: Observer, *, is_file: bool) -> list[BlockRef]:
+    async def _take(
+        self, pieces: AsyncIterator[Buffer], observe: Observer, *, is_file: bool, route: Route = Route.HOME
+    ) -> list[BlockRef]:
         refs, to, room = list[BlockRef](), self._to, self._room
-        upload = Upload(self._link, self._signer, OpenClaim(to.claim, to.copies), part_blocks=sys.maxsize)
+        upload = Upload(self._link, self._signer, OpenClaim(to.claim, to.copies), part_blocks=sys.maxsize, route=route)
         sending: asyncio.Task[None] | None = None
         room.senders += 1
         try:

@@ -130,7 +130,7 @@ class OpenPuts(Request["PutsOpened"], frozen=True, array_like=True):
 
     code = 106
     names: Ids
-    """For each put, the keyed hash of its stored path; for the parts of a multipart upload, the claim id twice."""
+    """For each put, the keyed hash of its stored path."""
     claims: Claims16
     """For each put, a claim id that was never used before."""
     secrets: Secrets = ()
@@ -163,6 +163,8 @@ class Route(IntEnum):
 
     The blocks are durable only after `Commit`, which fails if they were lost.
     """
+    HOME_AND_HOLDERS = 3
+    """Send even those blocks to the holders that are stored already, so that they too keep them for this claim id."""
 
 
 class Offer(Request["Wanted"], frozen=True, array_like=True):

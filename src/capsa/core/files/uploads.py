@@ -1,4 +1,7 @@
-"""The records of unfinished S3 multipart uploads. They contain the keys of chunks, and so are stored encrypted."""
+"""The encrypted files in which release 0.6.0 kept unfinished S3 multipart uploads. They are only read, to import them.
+
+`capsa.core.uploads` has the present format.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,6 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from msgspec import Struct
 
-from capsa.core.encoding import without_added
 from capsa.core.files.pages import BlockRef
 from capsa.core.keys import Label, OwnerKeys, derive
 from capsa.errors import IntegrityError
@@ -18,7 +20,7 @@ NONCE_SIZE: Final = 12
 
 
 class UploadRecord(Struct, frozen=True, array_like=True):
-    """The parameters of an unfinished S3 multipart upload. Later releases may append fields."""
+    """The parameters of an unfinished S3 multipart upload."""
 
     name: str
     program: str
@@ -38,7 +40,7 @@ class UploadRecord(Struct, frozen=True, array_like=True):
 
 
 class PartRecord(Struct, frozen=True, array_like=True):
-    """One part of a multipart upload, whose chunks are in the local store. Later releases may append fields."""
+    """One part of a multipart upload, whose chunks are in the local store."""
 
     number: int
     stored: int
@@ -51,15 +53,6 @@ class PartRecord(Struct, frozen=True, array_like=True):
     @property
     def size(self) -> int:
         return sum(chunk.length for chunk in self.chunks)
-
-
-def seal_record(keys: OwnerKeys, place: str, record: UploadRecord | PartRecord, nonce: bytes) -> bytes:
-    """Encrypt a multipart upload's record, bound to the location (`place`) where it is stored.
-
-    The nonce must be random.
-    """
-    fields = without_added(record, 1) if isinstance(record, UploadRecord) else record
-    return nonce + _cipher(keys).encrypt(nonce, msgspec.msgpack.encode(fields), _aad(place))
 
 
 def open_record[R: (UploadRecord, PartRecord)](keys: OwnerKeys, place: str, kind: type[R], sealed: bytes) -> R:

@@ -8,9 +8,9 @@ from typing import Final
 from capsa import errors
 from capsa.api.view.objects import NoFolderError
 from capsa.api.view.top_folders import NotEmptyError, TakenError
-from capsa.api.view.uploads import NoUploadError
 from capsa.core.access import DeniedError
 from capsa.core.catalog.histories import RetainedError
+from capsa.core.uploads import NoUploadError
 from capsa.errors import CapsaError
 
 _STATUSES: Final = {

@@ -10,12 +10,11 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.view.uploads import NoUploadError, Upload
 from capsa.core.access import Right
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import Checksum, Labels, check_size, labels_of
 from capsa.core.catalog.removals import Marker
-from capsa.core.files.uploads import PartRecord
+from capsa.core.uploads import PARTS_MAX, NoUploadError, Part, Upload
 from capsa.core.xml_reader import Element
 from capsa.frontends.s3 import checksums, metadata
 from capsa.frontends.s3.bodies import SIZE_MAX, checksum_header
@@ -31,7 +30,6 @@ from capsa.frontends.s3.objects import PIECE_SIZE
 from capsa.frontends.s3.operations import Call, Level, Operations
 from capsa.frontends.s3.tags import tags_to_keep
 
-PARTS_MAX: Final = 10_000
 PART_SIZE_MIN: Final = 5 * 1024 * 1024
 OBJECT_SIZE_MAX: Final = 1024**4
 _RUNS_MAX: Final = 64
@@ -80,7 +78,7 @@ async def upload_part(call: Call) -> Response:
     upload = await _find(call)
     if "x-amz-copy-source" in call.request.headers:
         return await _copy_part(call, upload, number)
-    body = call.body(algorithm := upload.record.algorithm)
+    body = call.body(algorithm := upload.algorithm)
     if algorithm not in ("", body.algorithm):
         raise S3Error("InvalidRequest", f"The parts of this upload have checksums by {algorithm.upper()}.")
     part = await call.uploads.add_part(call.view, upload, number, body.pieces(), body.observe, body.finish)
@@ -90,7 +88,7 @@ async def upload_part(call: Call) -> Response:
 
 async def _copy_part(call: Call, upload: Upload, number: int) -> Response:
     source, headers = await find_source(call)
-    wanted, algorithm = range(source.size), upload.record.algorithm
+    wanted, algorithm = range(source.size), upload.algorithm
     if (text := call.request.headers.get("x-amz-copy-source-range")) is not None:
         if (found := _SOURCE_RANGE.fullmatch(text)) is None or int(found[1]) > int(found[2]):
             raise S3Error("InvalidArgument", "x-amz-copy-source-range is not bytes=FIRST-LAST.")
@@ -130,10 +128,8 @@ async def _complete(call: Call, named: Sequence[_ListedPart]) -> Response:
     request, view = call.request, call.view
     try:
         upload = await _find(call)
-        parts = await call.uploads.parts(view, upload, [one.number for one in named])
-        if len(parts) < len(named):
-            # A concurrent retry may have completed the upload. The lookup then raises `NoUploadError`.
-            await _find(call)
+        numbers = {one.number for one in named}
+        parts = [part for part in await call.uploads.parts(view, upload) if part.number in numbers]
         labels = _labels_of(request, upload, _checked(named, parts))
         version = await call.uploads.complete(view, upload, parts, labels, write_condition(request.headers))
     except NoUploadError:
@@ -154,7 +150,7 @@ async def _already_completed(call: Call, parts: int) -> VersionEntry | None:
     return next((one for one in versions if (labels_of(one).upload, labels_of(one).parts) == (mark, parts)), None)
 
 
-def _checked(named: Sequence[_ListedPart], parts: Sequence[PartRecord]) -> Sequence[PartRecord]:
+def _checked(named: Sequence[_ListedPart], parts: Sequence[Part]) -> Sequence[Part]:
     if len(parts) < len(named) or any(one.etag != part.md5.hex() for one, part in zip(named, parts, strict=True)):
         raise S3Error("InvalidPart", "A part has not come, or has another ETag.")
     for one, part in zip(named, parts, strict=True):
@@ -167,14 +163,14 @@ def _checked(named: Sequence[_ListedPart], parts: Sequence[PartRecord]) -> Seque
     return parts
 
 
-def _labels_of(request: Request, upload: Upload, parts: Sequence[PartRecord]) -> Labels:
+def _labels_of(request: Request, upload: Upload, parts: Sequence[Part]) -> Labels:
     """Compute a multipart object's metadata from its parts, and verify the announced size and checksum."""
-    record, header = upload.record, checksum_header(request)
+    header = checksum_header(request)
     if request.headers.get("x-amz-mp-object-size") not in (None, str(sum(part.size for part in parts))):
         raise S3Error("InvalidRequest", "The parts do not have the size that was announced.")
-    algorithm, checksum = record.algorithm or (header or "").removeprefix(checksums.HEADER), None
+    algorithm, checksum = upload.algorithm or (header or "").removeprefix(checksums.HEADER), None
     if algorithm and all(part.algorithm == algorithm for part in parts):
-        composite = record.composite if record.algorithm else not checksums.can_combine(algorithm)
+        composite = upload.composite if upload.algorithm else not checksums.can_combine(algorithm)
         checksum = checksums.combine(algorithm, [(part.checksum, part.size) for part in parts], composite=composite)
     if header is not None:
         announced = header.removeprefix(checksums.HEADER), request.headers.get(header, "").partition("-")[0]
@@ -184,11 +180,9 @@ def _labels_of(request: Request, upload: Upload, parts: Sequence[PartRecord]) ->
     return Labels(
         checksums.combine("md5", [(part.md5, part.size) for part in parts], composite=True).value,
         checksum=checksum,
-        headers=record.headers,
         parts=len(parts),
         sizes=runs if len(runs) <= _RUNS_MAX else (),
         upload=upload.id[_UPLOAD_MARK].encode(),
-        tags=record.tags,
     )
 
 
@@ -202,13 +196,13 @@ async def abort_upload(call: Call) -> Response:
 async def list_parts(call: Call) -> Response:
     request, upload = call.request, await _find(call)
     after, limit = request.number("part-number-marker", 0), min(request.number("max-parts", LINES_MAX), LINES_MAX)
-    numbers = [number for number in await call.uploads.numbers(call.view, upload) if number > after]
-    parts = await call.uploads.parts(call.view, upload, numbers[:limit])
+    found = await call.uploads.parts(call.view, upload, after, limit + 1)
+    parts = found[:limit]
     return xml_response(
         "ListPartsResult",
         fields(Bucket=request.bucket, Key=request.key, UploadId=upload.id, PartNumberMarker=after, MaxParts=limit),
-        fields(NextPartNumberMarker=parts[-1].number if parts else after, IsTruncated=len(numbers) > limit > 0),
-        fields(ChecksumAlgorithm=upload.record.algorithm.upper() or None),
+        fields(NextPartNumberMarker=parts[-1].number if parts else after, IsTruncated=len(found) > limit > 0),
+        fields(ChecksumAlgorithm=upload.algorithm.upper() or None),
         _UPLOAD_OWNER_FIELDS,
         *(element("Part", fields(PartNumber=part.number, Size=part.size), _facts(part)) for part in parts),
     )
@@ -224,7 +218,7 @@ async def list_uploads(call: Call) -> Response:
     key, marker = read_name(request.query.get("key-marker", "")), request.query.get("upload-id-marker", "")
     found: dict[tuple[str, str], Upload | None] = {}
     for upload in await call.uploads.all(call.view, prefix):
-        name = upload.record.name
+        name = upload.name
         end = name.find(page.delimiter, len(prefix)) if page.delimiter else -1
         found |= {(name, upload.id): upload} if end < 0 else {(name[: end + len(page.delimiter)], ""): None}
     # Without an upload id, the listing continues after all uploads of that key.
@@ -244,21 +238,21 @@ async def list_uploads(call: Call) -> Response:
 
 def _upload(page: Page, upload: Upload) -> str:
     about = fields(UploadId=upload.id, Initiated=show_time(upload.begun))
-    return element("Upload", element("Key", page.named(upload.record.name)), about, _UPLOAD_OWNER_FIELDS)
+    return element("Upload", element("Key", page.named(upload.name)), about, _UPLOAD_OWNER_FIELDS)
 
 
 def _find(call: Call) -> Awaitable[Upload]:
     return call.uploads.find(call.view, call.request.name, call.request.query["uploadId"])
 
 
-def _facts(part: PartRecord) -> str:
+def _facts(part: Part) -> str:
     sums = {checksums.element_name(part.algorithm): _checksum_of(part)} if part.algorithm else {}
     return fields(LastModified=show_time(part.stored), ETag=_etag_of(part), **sums)
 
 
-def _etag_of(part: PartRecord) -> str:
+def _etag_of(part: Part) -> str:
     return f'"{part.md5.hex()}"'
 
 
-def _checksum_of(part: PartRecord) -> str:
+def _checksum_of(part: Part) -> str:
     return checksums.show(Checksum(part.algorithm, part.checksum))

@@ -10,11 +10,13 @@ from capsa.advice import advise
 from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, BlockBatch, batch_size_for_rate, unpack
 from capsa.core.claims import ClaimPart
 from capsa.core.control import commands as c
+from capsa.core.control.uploads import CheckUploadRules, FindLocal, UploadRules
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.messages import PAYLOAD_SIZE_MAX, Done
+from capsa.core.messages import PAYLOAD_SIZE_MAX, Done, Found
 from capsa.core.meters import RecentRate
+from capsa.core.quorum.requirement import Caller
 from capsa.errors import ChangedError, NoSpaceError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -45,6 +47,7 @@ class PutHandlers(Component):
         self._pins = self._storage.segments.pins
         self._claims = self._state.claims
         self._members = peers.members
+        self._servers = peers.servers
         self._liveness = peers.liveness
         self._gossiper = peers.gossiper
         self._sender = replication.sender
@@ -62,6 +65,8 @@ class PutHandlers(Component):
             c.Offer: self._offer,
             c.StoreBlocks: self._store_blocks,
             c.Stage: self._stage,
+            FindLocal: self._find_local,
+            CheckUploadRules: self._check_upload_rules,
             c.Commit: self._commit,
             c.CommitBlocks: self._commit_blocks,
             c.OpenPuts: self._open_puts,
@@ -101,7 +106,7 @@ class PutHandlers(Component):
         claim = ClaimId(message.claim)
         self._active.add(session, [claim])
         # Blocks that are already stored locally may be on other nodes too, so `replicate` asks before it sends them.
-        fresh = [blocks[index] for index in new]
+        fresh = list(blocks) if message.route is c.Route.HOME_AND_HOLDERS else [blocks[index] for index in new]
         copies = message.copies if message.spread and self._members.others() else 0
         if message.route is c.Route.TARGETS and (bypassing := await self._bypass(claim, fresh)):
             blocks, fresh = [one for one in blocks if one[0] not in bypassing], []
@@ -186,6 +191,15 @@ class PutHandlers(Component):
 
         await concurrently(map(ask, sorted(self._sender.willing(is_for_write=True))))
         return answers
+
+    async def _find_local(self, session: Session, message: FindLocal, payload: memoryview) -> Answer:
+        missing = set(await self._store.missing([BlockId(block) for block in message.ids]))
+        return Found(tuple(index for index, block in enumerate(message.ids) if block not in missing)), ()
+
+    async def _check_upload_rules(self, session: Session, message: CheckUploadRules, payload: memoryview) -> Answer:
+        servers = self._servers
+        needs_quorum = servers.needs_quorum(Caller.PROGRAM, is_write=True)
+        return UploadRules(needs_holder=needs_quorum and bool(servers.others(servers.listed()))), ()
 
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
         part = self._parse_own_part(message.part)

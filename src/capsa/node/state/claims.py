@@ -179,7 +179,10 @@ class ClaimRecords:
         return bool(self.database.among(f"{_STILL_OPEN} LIMIT 1", claims))
 
     def any_storing_file(self, claims: Sequence[bytes]) -> bool:
-        """Whether any of the given claims belongs to an unfinished put, other than the parts of a multipart upload."""
+        """Whether any of the given claims belongs to an unfinished put, other than a multipart upload of 0.6.0.
+
+        That release recorded such an upload as a put whose name begins with its claim id.
+        """
         return bool(self.database.among(f"{_STILL_OPEN} WHERE substr(name, 1, length(claim)) != claim LIMIT 1", claims))
 
     def _close(self, claims: Sequence[bytes]) -> None:

@@ -14,10 +14,11 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
 from capsa.core.batches import batched
+from capsa.core.claims import is_upload_claim
 from capsa.core.control import commands as c
 from capsa.core.copies.cutoff import find_vanished
 from capsa.core.encoding import decode
-from capsa.core.ids import BlockId, ClaimId
+from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.core.store.collection import Allowance, ClockHistory, UnconfirmedBinTimes
 from capsa.errors import BusyError, CapsaError, FormatError, RefusedError
 from capsa.net.rpc import Answer
@@ -89,7 +90,7 @@ class ActivePuts(Component):
             if loop_time() >= give_up_at:
                 raise BusyError(
                     "The bin cannot be emptied while files are being stored, because they may need its data.",
-                    "Try again when the backup or upload has ended. Abort unfinished S3 uploads that you do not need.",
+                    "Try again when the backup or upload has ended.",
                 )
             await asyncio.sleep(_PUTS_POLL_SECONDS)
             running &= self.all()
@@ -317,18 +318,27 @@ class Collector(Component):
 
         They skip the bin, because no catalog ever referred to them.
         """
-        return await self._abandon(self._store, claims)
+        uploads = self.own_uploads(claims)
+        # Late blocks of a multipart upload are accepted, because a host whose blocks are refused stops sending any.
+        size = await self._abandon(self._storage.store, uploads)
+        return size + await self._abandon(self._store, [claim for claim in claims if claim not in uploads])
 
-    async def abandon_released(self, claims: Sequence[ClaimId]) -> None:
-        """Delete the blocks of puts that another node abandoned and released.
+    def own_uploads(self, claims: Iterable[ClaimId]) -> list[ClaimId]:
+        """Return the claim ids that belong to multipart uploads of this node's owner, whichever host began them."""
+        return [claim for claim in claims if is_upload_claim(claim, self._config.owner)]
+
+    async def abandon_released(self, claims: Sequence[ClaimId], owner: OwnerId) -> None:
+        """Delete the blocks of puts that a node of the given owner abandoned and released.
 
         Blocks ever claimed go to the bin instead.
 
         Later blocks are still accepted under these claims, because a released claim is repaired while it is retained.
-        This node's own unfinished puts are never touched.
+        This node's own unfinished puts are never touched, and its owner's multipart uploads only by that owner.
         """
         if claims:
             own = set(await self._on_disk(self._state.claims.unfinished))
+            if owner != self._config.owner:
+                own.update(self.own_uploads(claims))
             await self._abandon(self._storage.store, [claim for claim in claims if claim not in own])
 
     async def _abandon(self, store: BlockStore, claims: Sequence[ClaimId]) -> int:
