@@ -78,6 +78,7 @@ class Scene:
         context = stub_context(
             stage.config,
             guests=self.store,
+            store=self.store,
             segments=SimpleNamespace(settle_pending=lambda: asyncio.sleep(0), unreadable_segments=[]),
             released=asyncio.Event(),
             state=stage.state,
