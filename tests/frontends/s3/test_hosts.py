@@ -252,7 +252,11 @@ def test_without_a_quorum_only_a_known_key_learns_why_and_a_typing_error_keeps_t
         key = shared_key(first)
         for host in (first, second):
             host.node.stop()
-        write_settings(first.home, HomeSettings(consistency="quorum"))
+            write_settings(host.home, HomeSettings(consistency="quorum"))
+            host.up()
+        until(lambda: first.is_ready() and second.is_ready())
+        second.node.stop()
+        first.node.stop()
         first.up()
         assert not first.is_ready()
         for answer in (

@@ -14,8 +14,8 @@ Their disks hang or crawl, and they are stopped cleanly.
 - After healing, exactly the paths with a superseded version that no later writer has seen are in conflict.
 - After healing, the health status is green on all nodes, and none reports a disk failure.
 
-In half of the runs, the nodes then become servers with a `quorum`. Rival `programs` use counters, locks and plain
-writes on any host, and each name must behave like one register.
+In half of the runs, the nodes then become servers with a `quorum`. Rival `programs` use counters, locks, uploads
+and plain writes on any host, and each name must behave like one register.
 A quarter of the runs continue with `growth` instead: hosts run full and are added, and no deletion may cost a block a
 copy (`deletions`).
 """

@@ -14,14 +14,16 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.view.access_keys import AccessKeys
 from capsa.api.view.guard import BackedUpFolders, CatalogContext, Guard
 from capsa.api.view.objects import Condition, ObjectView
+from capsa.api.view.uploads import Uploads
 from capsa.client.encode.intake import IntakeBuffers
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.access import LOCAL_ID_PREFIX, AccessKey, Right
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.labels import NO_LABELS
+from capsa.core.catalog.labels import NO_LABELS, Labels
 from capsa.core.files.names import NotStoredError
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.quorum.requirement import Caller
+from capsa.core.uploads import NoUploadError, Part, Upload
 from capsa.errors import CapsaError, LostConnectionError, SurpriseError
 from capsa.runtime import loop_time
 from capsa.testing.linearizability import ABSENT, ANY, Answer, Request, find_impossible
@@ -31,6 +33,7 @@ from capsa.testing.world.members import Content
 
 BUCKET: Final = "quorum"
 _KEY: Final = AccessKey("app", LOCAL_ID_PREFIX + "APP", "secret", BUCKET, frozenset(Right))
+_FIRST_PART_SIZE: Final = 70_000
 _SHOWN_MAX: Final = 12
 
 type Value = int | None
@@ -81,6 +84,39 @@ class Programs:
         """Delete an object as S3 does, if it has the expected value."""
         condition = _condition(name, expects)
         return await self.change(home, name, lambda view: view.delete(name, None, condition), expects, ABSENT)
+
+    async def upload(self, choose_host: Callable[[], str], name: str) -> None:
+        """Store an object by a multipart upload, each of whose requests goes to the host that `choose_host` returns."""
+        contents = [self._rng.randbytes(_FIRST_PART_SIZE), self.new_content()]
+        begun = await self.ask(choose_host(), lambda view: Uploads().begin(view, name, (), 0, None))
+        if not isinstance(begun, Upload):
+            return
+
+        async def find(view: ObjectView) -> Upload:
+            try:
+                return await Uploads().find(view, name, begun.id)
+            except NoUploadError:
+                violated(Invariant.READS_BACK, "a host does not know an unfinished upload")
+
+        async def add_part(number: int, view: ObjectView) -> Part:
+            pieces = in_one_piece(contents[number - 1])
+            return await Uploads().add_part(view, await find(view), number, pieces, len, Labels)
+
+        async def complete(view: ObjectView) -> None:
+            if await Uploads().parts(view, upload := await find(view)) != parts:
+                violated(Invariant.READS_BACK, "a host does not list the acknowledged parts of an upload")
+            try:
+                await Uploads().complete(view, upload, parts, NO_LABELS, None)
+            except NoUploadError:
+                violated(Invariant.READS_BACK, "an acknowledged part of an upload is lost")
+
+        parts = list[Part]()
+        for number in (1, 2):
+            if not isinstance(part := await self.ask(choose_host(), partial(add_part, number)), Part):
+                return
+            parts.append(part)
+        request = await self.change(choose_host(), name, complete, ANY, sum(map(len, contents)))
+        self._done[f"upload: {request.answer.name.lower()}"] += 1
 
     async def put(self, home: str, name: str) -> Request:
         """Store a file as the command does."""

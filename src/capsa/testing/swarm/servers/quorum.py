@@ -157,7 +157,7 @@ class QuorumTrial:
             await asyncio.sleep(self._rng.uniform(0.0, _COMMIT_SECONDS / 4))
             await client()
 
-        for client in (self._change_plainly, self._increment, self._take_lock) * _RIVALS:
+        for client in (*(self._change_plainly, self._increment, self._take_lock) * _RIVALS, self._upload):
             group.create_task(begin_soon(client))
 
     def _any_host(self) -> str:
@@ -167,6 +167,9 @@ class QuorumTrial:
         programs = self._programs
         requests = programs.read, programs.read, programs.write, programs.put, programs.delete, programs.remove
         await self._rng.choice(requests)(self._any_host(), _PLAIN)
+
+    async def _upload(self) -> None:
+        await self._programs.upload(self._any_host, _PLAIN)
 
     async def _increment(self) -> None:
         """Read an object, and replace it with `If-Match`."""
