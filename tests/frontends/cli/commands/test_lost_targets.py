@@ -69,6 +69,16 @@ def lose_with_two_disks(ann):
 
 
 @pytest.mark.full
+def test_a_replacement_does_not_ask_for_a_target_that_was_removed(ann):
+    ann.backup("--to", ann.usb)
+    ann.backup("--to", ann.disk("second"))
+    ann("target", "remove", "second")
+    assert ann("target", "list").last["current"]
+    ann.recover(ann.usb, "--replaces", "Ann", "--name", "laptop")
+    assert left_behind(ann) == []
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("how", ["backup", "target add"])
 def test_a_recovery_from_the_network_names_the_disk_until_it_is_used_again(ann, ben, how):
     if how == "backup":

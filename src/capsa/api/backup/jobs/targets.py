@@ -9,6 +9,7 @@ from pathlib import Path
 
 from capsa.advice import advise
 from capsa.api.backup.jobs.listing import list_backups
+from capsa.api.backup.jobs.resume import copy_settings, find_current_targets
 from capsa.api.backup.jobs.status import known_backups
 from capsa.api.backup.targets import store_targets
 from capsa.api.home.connection import CommandContext
@@ -83,23 +84,35 @@ async def stop_using_target(
     *,
     force: bool = False,
     progress: Progress = ignore_progress,
-    on_loss: Callable[[str], None] = lambda sentence: None,
+    on_warning: Callable[[str], None] = lambda sentence: None,
 ) -> Target:
     """Remove one of this computer's targets, or dismiss a target that a revoked computer left behind.
 
-    Only the second case calls `unlock` to get the keys. The other arguments are passed to `remove_target`.
+    Only the second case calls `unlock` to get the keys. If they are locked, the next backup records a removal in the
+    catalog. `on_warning` receives a sentence if data was given up, or if the removal could not be recorded. The other
+    arguments are passed to `remove_target`.
     """
     if isinstance(found := await find_removable(connection, name), OtherTarget):
         await _forget(connection if connection.opened is not None else await unlock(), found.id)
         return Target.of_other(found)
-    removed = await remove_target(connection, found.id, force=force, progress=progress, on_loss=on_loss)
+    removed = await remove_target(connection, found.id, force=force, progress=progress, on_loss=on_warning)
     if connection.opened is not None:
-        # A target that was used only for the recovery is not in this computer's record yet. It must be forgotten
-        # explicitly, or it would be reported as left behind.
-        with suppress_and_log(CapsaError, reason="The target is removed; at worst, it is reported as left behind."):
-            if any(one.id == removed.id and one.is_left_behind for one in (await list_backups(connection)).targets):
-                await _forget(connection, removed.id)
+        try:
+            await _record_removal(connection, removed.id)
+        except CapsaError as error:
+            on_warning(
+                f"The removal of {removed.name} could not be recorded, so a replacement of this computer may ask for "
+                f"that target. {error.message}"
+            )
     return removed
+
+
+async def _record_removal(connection: CommandContext, target: str) -> None:
+    """Record in the catalog that a target was removed, and update the other targets that only this change outdates."""
+    current = await find_current_targets(connection)
+    # A target that was used only for a recovery is in the record of the revoked computer, so it is named explicitly.
+    await _forget(connection, target)
+    await copy_settings(connection, current)
 
 
 async def find_removable(connection: CommandContext, name: str) -> TargetLine | OtherTarget:

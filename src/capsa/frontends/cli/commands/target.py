@@ -139,9 +139,8 @@ def _add_remove(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:
     """Add, list, update, remove or import a target."""
-    needs_keys = options.action == "add" or (
-        options.action == "sync" and bool(options.drop_removed or options.passphrase_file)
-    )
+    needs_keys = options.action == "add" or (options.action == "sync" and bool(options.drop_removed))
+    needs_keys |= options.action in ("sync", "remove") and bool(options.passphrase_file)
     async with connect_command(options, keys=needs_keys, members=options.action in ("add", "sync")) as connection:
         if options.action == "add":
             days = None if options.bin_days is None else whole_number(options.bin_days, "--bin-days")
@@ -160,7 +159,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         if options.action == "list":
             await _list(await _with_keys_if_unlocked(connection), screen)
         elif options.action == "remove":
-            await _remove(await _with_keys_if_unlocked(connection), options, screen)
+            await _remove(connection if needs_keys else await _with_keys_if_unlocked(connection), options, screen)
         else:
             return await _import(connection, options, screen)
     return None
@@ -226,7 +225,7 @@ async def _remove(connection: CommandContext, options: Namespace, screen: Screen
 
     with Progress(screen, "target") as progress:
         target = await stop_using_target(
-            connection, options.name, unlock, force=options.force, progress=progress, on_loss=screen.warn
+            connection, options.name, unlock, force=options.force, progress=progress, on_warning=screen.warn
         )
     screen.document(target)
     screen.say(safe_line(f"{target.name} is no longer updated. Nothing was deleted from it."))
