@@ -55,15 +55,7 @@ class StorageCluster:
         disk_size: int = 0,
     ) -> Host:
         """Set up a host, start it, and wait until all hosts see each other. It gets a disk of its own if sized."""
-        disk = self._folder / f"{name}-disk"
-        if disk_size:
-            self._stack.enter_context(mounted(disk, "-t", "tmpfs", "-o", f"size={disk_size}", "tmpfs"))
-        else:
-            disk.mkdir()
-        options = ("--advertise", f"tcp://{name}:4747", "--s3", f"https://0.0.0.0:{_S3_PORT}")
-        host = Host(disk / name, self._machines[name].within, {**_LOGGING, **(release or {})}, options)
-        host.log = self._folder / f"{name}.log"
-        self._stack.callback(host.down)
+        host = self.prepare(name, release=release, disk_size=disk_size)
         self._ids[name] = self._ids[replaces] if replaces else len(self._ids) + 1
         self.hosts.pop(replaces, None)
         if not self.hosts:
@@ -77,6 +69,19 @@ class StorageCluster:
         self.configure(name, settings)
         host.up()
         self.meet()
+        return host
+
+    def prepare(self, name: str, *, release: Mapping[str, str] | None = None, disk_size: int = 0) -> Host:
+        """Return a machine without a data directory, which does not belong to the cluster yet."""
+        disk = self._folder / f"{name}-disk"
+        if disk_size:
+            self._stack.enter_context(mounted(disk, "-t", "tmpfs", "-o", f"size={disk_size}", "tmpfs"))
+        else:
+            disk.mkdir()
+        options = ("--advertise", f"tcp://{name}:4747", "--s3", f"https://0.0.0.0:{_S3_PORT}")
+        host = Host(disk / name, self._machines[name].within, {**_LOGGING, **(release or {})}, options)
+        host.log = self._folder / f"{name}.log"
+        self._stack.callback(host.down)
         return host
 
     def configure(self, name: str, settings: str) -> None:

@@ -64,6 +64,7 @@ class NodeObserver(Component):
                     lacks_snapshots=bool(line.lacks),
                     may_lack_inherited=line.may_lack_inherited,
                     lacks_other_computers=line.lacks_other_computers,
+                    silent_servers=line.silent_servers,
                 ),
             )
             for line in lines

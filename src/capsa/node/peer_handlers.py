@@ -385,7 +385,7 @@ class PeerHandlers(Component):
         if not self._members.roster.is_member(note.owner):
             raise NotMemberError("The owner of this release is not a member of the network.")
         await self._store.release(note)
-        await self._releases.ended(note)
+        await self._releases.ended(note, sender=session.peer.node)
         await self._collector.abandon_released(self._unclaimed.note_released(note.claims, note.owner))
         return Released(), ()
 

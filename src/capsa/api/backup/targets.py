@@ -33,7 +33,7 @@ from capsa.client.snapshots.settings import (
 from capsa.core.backup.records import SETTLED_MAX, mark_of
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import TellChain
-from capsa.core.control.targets import DeviceMark, RelyOnTarget, RemovalsCopied
+from capsa.core.control.targets import DeviceMark, ListTargets, RelyOnTarget, RemovalsCopied
 from capsa.core.copies.grades import Grade
 from capsa.core.messages import LIST_MAX
 from capsa.core.targets.record import VERSION, RecordedTarget, TargetsRecord, in_recorded_order
@@ -123,14 +123,15 @@ async def sync_targets(
 async def _copy_removals(connection: CommandContext) -> None:
     """Record in this computer's catalog which of its files the owner has deleted from other computers.
 
-    Until this has succeeded, the node keeps the content of those files on the backup targets.
+    On a server, this concerns the files of all servers, and the removals of the computers that are no servers. Until
+    this has succeeded, the node keeps the content of those files on the backup targets.
     """
     link = connection.link
     with suppress_and_log(
         CapsaError, reason="The targets keep the deleted files until an update records the removals."
     ):
         contents, chain = await connection.contents(), await link.ask(TellChain())
-        own = {contents.owner.device, chain.device, *chain.ended}
+        own = {contents.owner.device, chain.device, *chain.ended, *(await link.ask(ListTargets())).servers}
         others = [head for device, head in contents.newest.items() if device not in own]
         own_roots = [root for device, root in contents.roots.items() if device in own]
         removals = await contents.drive(find_removals(own_roots, [contents.roots[head.device] for head in others]))

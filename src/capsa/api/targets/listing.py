@@ -40,7 +40,7 @@ class Target(Struct, frozen=True):
     updated: datetime | None
     """When the target was last completely up to date; None if it never was."""
     current: bool
-    """Whether the target has all of this computer's files and snapshots now."""
+    """Whether the target has all of this computer's files and snapshots now; on a server, those of all servers."""
     present: bool
     """Whether the target was connected at the node's last check."""
     busy: bool
@@ -148,7 +148,7 @@ async def describe_targets(
                 line.name,
                 line.address.location.decode(errors="replace"),
                 moment_if(line.updated),
-                line.is_current and not line.lacks,
+                line.is_current and not (line.lacks or line.silent_servers),
                 line.is_present,
                 line.is_busy,
                 is_overdue(line, now.timestamp(), days),

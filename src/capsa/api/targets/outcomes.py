@@ -16,6 +16,7 @@ from capsa.core.control.targets import (
 )
 from capsa.core.health.parity import advise_on_missing_parity, warn_of_corrections
 from capsa.core.health.targets import advise_other_disk, check_place
+from capsa.core.quorum.faults import advise_on_missing_quorum
 from capsa.core.targets.update_plan import Shortfall, find_shortfall
 from capsa.core.text.quantities import count_of
 from capsa.errors import (
@@ -59,7 +60,7 @@ class TargetUpdate(Struct, frozen=True):
     may_lack_inherited: bool = False
     """Whether revoked computers may have stored files that are unknown here."""
     lacks_other_computers: bool = False
-    """Whether another of the owner's computers has files that the target lacks."""
+    """Whether another of the owner's computers has files that the target lacks, or is one of the `silent_servers`."""
     warnings: tuple[str, ...] = ()
     """The problems that the update found on the target, including those that it repaired."""
     full_advice: Advice = Advice()
@@ -68,6 +69,8 @@ class TargetUpdate(Struct, frozen=True):
     """How many bad sectors this update was the first to find, and has corrected with parity."""
     parity_advice: str = ""
     """How to add the parity data that the target lacks; empty if none is missing."""
+    silent_servers: tuple[str, ...] = ()
+    """The names of the cluster's other hosts that did not answer, and so may have files that the target lacks."""
 
     def with_failure(self, failure: str, advice: Advice) -> TargetUpdate:
         """Return this outcome, with why the update failed and what to do about it."""
@@ -111,7 +114,10 @@ def describe_work(work: TargetWork, *, before: TargetLine, after: TargetLine, ha
     if shortfall is not None:
         return outcome.with_failure(*_explain(shortfall, after, has_revoked=has_revoked))
     return replace(
-        outcome, may_lack_inherited=work.may_lack_inherited, lacks_other_computers=after.lacks_other_computers
+        outcome,
+        may_lack_inherited=work.may_lack_inherited,
+        lacks_other_computers=after.lacks_other_computers,
+        silent_servers=after.silent_servers,
     )
 
 
@@ -130,6 +136,8 @@ def _explain(shortfall: Shortfall, line: TargetLine, *, has_revoked: bool) -> tu
                 "give it up with `capsa rm PATH --version N` or `capsa forget ID`.",
                 web="Connect their targets, switch on the other computers, and run 'capsa repair'.",
             )
+        case Shortfall.NO_QUORUM:
+            advice = Advice.of(advise_on_missing_quorum())
         case Shortfall.ON_ABSENT_TARGETS:
             advice = advise(
                 "Connect your other targets, and run `capsa target sync`. If they are gone, back up each folder.",

@@ -138,11 +138,15 @@ class TargetLine(Struct, frozen=True, array_like=True):
     has_data: bool = False
     """Whether a new computer could recover anything from the target."""
     lacks_other_computers: bool = False
-    """Whether another computer of the owner has files that the target lacks."""
+    """Whether another computer of the owner has files that the target lacks, or is one of the `silent_servers`."""
     is_out_of_reach: bool = False
     """Whether the target is on a server to which the last connection attempt failed."""
     parity: ParityStatus = ParityStatus()
     observed: Observations = Observations()
+    silent_servers: Annotated[tuple[Text, ...], Meta(max_length=1024)] = ()
+    """The names of the owner's other servers whose files the target should have, but that could not be asked."""
+    is_of_cluster: bool = False
+    """Whether the target gets the files of the owner's other servers too."""
 
     @property
     def condition(self) -> Condition:
@@ -175,6 +179,8 @@ class ListTargets(Request["Targets"], frozen=True, array_like=True):
 class Targets(Message, frozen=True, array_like=True):
     code = 301
     lines: Annotated[tuple[TargetLine, ...], Meta(max_length=TARGETS_MAX)]
+    servers: Annotated[tuple[bytes, ...], Meta(max_length=1024)] = ()
+    """The device ids of the owner's other servers, whose catalogs the targets get too."""
 
 
 class AddTarget(Request["TargetAdded"], frozen=True, array_like=True):
@@ -292,6 +298,8 @@ class TargetWork(Message, array_like=True, frozen=True):
     """The problem, `EMPTIED` or `DAMAGED`, that an update found on the target before it copied anything; or None."""
     lacks_recovered: bool = False
     """Whether a target's update skipped data of a computer that this one recovered from, since it was found nowhere."""
+    lacks_quorum: bool = False
+    """Whether too few of the owner's servers answered, so that the update may have missed their newest catalogs."""
 
 
 class RelyOnTarget(Request[Done], frozen=True, array_like=True):

@@ -72,7 +72,9 @@ def _find_place(line: TargetLine, summary: GradeSummary) -> Place:
     if line.listed is None and not is_complete:
         return Place(line, Extent.UNCHECKED if line.updated else Extent.NOTHING)
     if count is None:
-        if is_complete and effective_grade(summary)[0] < Grade.UNKNOWN and not summary.unchecked:
+        # An update asks the other servers for their claims, so their catalogs need not be checked against them.
+        is_checked = line.is_of_cluster or not summary.unchecked
+        if is_complete and is_checked and effective_grade(summary)[0] < Grade.UNKNOWN:
             return Place(line, Extent.EVERYTHING)
         return Place(line, Extent.SOME_FILES if line.has_data else Extent.NOTHING)
     total = sum(count.files)
@@ -151,9 +153,13 @@ def name_with_times(lines: Sequence[TargetLine], now: datetime) -> str:
     return ", and on ".join(f"{line.name}, as of {tell_since(now, moment(line.as_of))}" for line in lines)
 
 
-def describe_contents(*, lacks_snapshots: bool, may_lack_inherited: bool, lacks_other_computers: bool) -> str:
+def describe_contents(
+    *, lacks_snapshots: bool, may_lack_inherited: bool, lacks_other_computers: bool, silent_servers: Sequence[str]
+) -> str:
     """Say what an up-to-date target has. Every message takes these words from here, so that none promises more."""
-    if may_lack_inherited:
+    if silent_servers:
+        files = f"all known files ({join(list(silent_servers))} did not answer, and may have more)"
+    elif may_lack_inherited:
         files = f"all known files {_RESERVATION}"
     elif lacks_other_computers:
         files = "this computer's files"
@@ -200,6 +206,7 @@ def _describe_extent(place: Place, lacks_snapshots: bool, now: datetime) -> str:
             lacks_snapshots=False,
             may_lack_inherited=line.may_lack_inherited,
             lacks_other_computers=line.lacks_other_computers and place.extent is not Extent.EVERYTHING,
+            silent_servers=line.silent_servers,
         )
         return f"has {contents}, {as_of}"
     if place.extent is Extent.NOTHING:
@@ -207,7 +214,9 @@ def _describe_extent(place: Place, lacks_snapshots: bool, now: datetime) -> str:
             return "no backup on it yet"
         return f"has none of your files {_RESERVATION}" if line.may_lack_inherited else "has none of your files"
     if place.files is None:
-        files = "some files"
+        # Under steady writes, no count is ever current, but each finished update has all that was written before it.
+        is_whole = line.is_of_cluster and line.updated and not (line.failure or line.fault or line.silent_servers)
+        files = "the cluster's files" if is_whole and not line.is_current else "some files"
     else:
         files = "your files" if place.files == place.total else f"{place.files:,} of {count_of(place.total, 'file')}"
     return f"has {files} {_RESERVATION}, {as_of}" if line.may_lack_inherited else f"has {files} {as_of}"

@@ -1,7 +1,8 @@
 """Find the removals of the owner's other computers that concern this computer's catalog.
 
-A target gets only the catalog of the computer that writes to it. Without these removals, that catalog would list files
-whose claims are released. They are copied as they are, so the union of all catalogs does not change.
+A target gets only the catalog of the computer that writes to it and, from a server, those of the other servers. Without
+these removals, those catalogs would list files whose claims are released. The removals are copied as they are, so the
+union of all catalogs does not change.
 """
 
 from __future__ import annotations

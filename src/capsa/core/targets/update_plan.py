@@ -19,6 +19,8 @@ class Shortfall(Enum):
 
     UNKNOWN_CLAIMS = auto()
     """This computer does not know which blocks the files of its revoked computers have."""
+    NO_QUORUM = auto()
+    """Too few of the owner's servers answer, so their newest catalogs are unknown."""
     ON_ABSENT_TARGETS = auto()
     """All missing blocks are on other targets that are not connected."""
     UNAVAILABLE_BLOCKS = auto()
@@ -39,6 +41,8 @@ class Deletion(Enum):
 
 def find_shortfall(work: TargetWork, line: TargetLine) -> Shortfall | None:
     """Return why a target is incomplete; None if it is complete. `line` is the target's record after the update."""
+    if work.lacks_quorum:
+        return Shortfall.NO_QUORUM
     if work.lacks_claims:
         return Shortfall.UNKNOWN_CLAIMS
     if work.lacking:

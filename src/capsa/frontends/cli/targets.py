@@ -94,6 +94,7 @@ def _what_it_has(update: TargetUpdate) -> str:
         lacks_snapshots=bool(update.elsewhere),
         may_lack_inherited=update.may_lack_inherited,
         lacks_other_computers=update.lacks_other_computers,
+        silent_servers=update.silent_servers,
     )
 
 

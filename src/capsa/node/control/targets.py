@@ -105,9 +105,9 @@ class TargetHandlers(Component):
 
     async def _list(self, session: Session, message: t.ListTargets, payload: memoryview) -> Answer:
         records = list(self._registry.records.values())
-        return t.Targets(
-            tuple(await concurrently(self._keeper.describe(one, look=message.look) for one in records))
-        ), ()
+        lines = await concurrently(self._keeper.describe(one, look=message.look) for one in records)
+        servers = sorted(self._keeper.other_servers.devices())[:LIST_MAX] if records else []
+        return t.Targets(tuple(lines), tuple(servers)), ()
 
     def waits(self) -> t.Waits:
         """Return whether requests to targets are under way, and which targets are silent."""

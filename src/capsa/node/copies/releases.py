@@ -11,7 +11,6 @@ import asyncio
 import logging
 import math
 from collections.abc import Callable, Mapping, Sequence, Set
-from functools import partial
 from typing import Final
 
 from capsa.core.claims import ClaimPart, ReleaseNote
@@ -26,6 +25,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import fetch_parts
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
+from capsa.node.state.claims import KeptOnTargets
 from capsa.runtime import concurrently
 from capsa.suppression import suppress_and_log
 
@@ -55,8 +55,8 @@ class PendingReleases(Component):
         self._to_review = set[NodeId]()
         """The nodes that still have to be asked to check for missed releases of this owner's claims."""
         self._reviewing = set[OwnerId]()
-        self.has_targets: Callable[[], bool] = lambda: False
-        """Returns whether this computer has targets, which get the releases of other computers only later."""
+        self.find_kept_on_targets: Callable[[NodeId | None], KeptOnTargets] = lambda sender: KeptOnTargets.NONE
+        """Returns which claims this computer's targets keep for now, if a given or unknown node releases them."""
 
     def parse(self, signed: bytes) -> ReleaseNote:
         """Parse and verify a signed release from a command. Raises `RefusedError` if it is another owner's."""
@@ -122,17 +122,18 @@ class PendingReleases(Component):
             return True
         return bool(self._sender.takers(pages=True)) and now - self._waiting_since < self._timing.repair_after
 
-    async def ended(self, note: ReleaseNote, *, is_explained: bool = False) -> None:
+    async def ended(self, note: ReleaseNote, *, sender: NodeId | None = None, is_explained: bool = False) -> None:
         """Wake garbage collection and update this node's records, after another node's release (unpin) was stored.
 
-        `is_explained` says that a catalog which goes to the backup targets already shows the deletion. Otherwise the
-        targets keep the data until the deletion is copied into such a catalog.
+        `sender` is the node that has made the release, if that is known. `is_explained` says that a catalog which goes
+        to the backup targets already shows the deletion. Otherwise the targets may keep the data until the deletion is
+        copied into such a catalog.
         """
         self._storage.released.set()
         # Another of the owner's computers may have released this node's claims.
         if note.owner == self._config.owner:
-            must_wait = self.has_targets() and not is_explained
-            await self._on_disk(partial(self._claims.end_from_elsewhere, note, has_targets=must_wait))
+            kept = KeptOnTargets.NONE if is_explained else self.find_kept_on_targets(sender)
+            await self._on_disk(self._claims.end_from_elsewhere, note, kept)
 
     async def learn(self, part: ClaimPart, lacking: Mapping[NodeId, Set[int]]) -> set[ClaimId]:
         """Ask nodes that lack blocks whether those were released (unpinned) on purpose, and store any such releases.

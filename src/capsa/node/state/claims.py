@@ -26,11 +26,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.claims import ReleaseNote
+from capsa.core.claims import ReleaseNote, is_page_claim
 from capsa.core.control.commands import PAGES_MAX
 from capsa.core.ids import ClaimId, NodeId
 from capsa.errors import ChangedError
@@ -102,6 +103,16 @@ class PutSecret:
 
     claim: ClaimId
     sealed: bytes = field(repr=False)
+
+
+class KeptOnTargets(Enum):
+    """Which released claims stay on this computer's targets, because the catalogs there do not show their removal."""
+
+    NONE = auto()
+    OWN = auto()
+    """The claims whose copies this node tracks."""
+    ALL_FILES = auto()
+    """Also the claims on the files of other computers, because the targets have the other servers' catalogs."""
 
 
 class PageChange(Struct, frozen=True):
@@ -352,15 +363,19 @@ class ClaimRecords:
         self._copies.end(claims)
 
     @durably
-    def end_from_elsewhere(self, note: ReleaseNote, *, has_targets: bool = False) -> None:
+    def end_from_elsewhere(self, note: ReleaseNote, kept: KeptOnTargets) -> None:
         """Stop tracking claims whose blocks another computer released for deletion, and record that this happened.
 
         That computer may not have known about everything that needs the claims.
         """
+        listed: Sequence[bytes] = ()
         if self._copies.parts_with(note.claims):
             self.database.set_value(RELEASED_ELSEWHERE, note.digest)
-            if has_targets:
-                self.database.set_value(REMOVED_ELSEWHERE + note.digest.hex(), b"".join(note.claims))
+            listed = () if kept is KeptOnTargets.NONE else note.claims
+        elif kept is KeptOnTargets.ALL_FILES:
+            listed = [claim for claim in note.claims if not is_page_claim(claim)]
+        if listed:
+            self.database.set_value(REMOVED_ELSEWHERE + note.digest.hex(), b"".join(listed))
         self.end(note.claims)
 
     def in_progress(self, claims: Sequence[bytes]) -> set[bytes]:

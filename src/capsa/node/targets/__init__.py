@@ -6,6 +6,7 @@ block store under its own *prefix*, and writes *states*: manifest files that lis
 - `registry` stores the list of targets, `locations` records their contents, and `connection` gives access to one.
 - `update` copies data to a target, and `stream` writes a backup's blocks as they arrive. `writes` makes the writes of
   programs durable on a target while the network has no other node.
+- `other_servers` finds out what the owner's other servers have written, which a server's targets get too.
 - `collection` deletes data from a target, and `eviction` deletes the local copies of data that targets have.
 - `recovery` imports the owner's data from a target, and `seeding` another member's data. `other_stores` recovers from
   the data directory or the bucket of a node that is gone.

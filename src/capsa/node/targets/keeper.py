@@ -29,12 +29,14 @@ from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import name_nodes
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
+from capsa.node.state.claims import KeptOnTargets
 from capsa.node.targets.borrowed import BorrowedBlocks
 from capsa.node.targets.collection import TargetCollector
 from capsa.node.targets.connection import EmptiedError, TargetConnection
 from capsa.node.targets.eviction import LocalCopyEviction
 from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.observations import TargetObservations
+from capsa.node.targets.other_servers import OtherServers
 from capsa.node.targets.other_stores import OtherStoreRecovery
 from capsa.node.targets.parity_records import ParityRecords
 from capsa.node.targets.parity_upkeep import ParityUpkeep
@@ -87,15 +89,24 @@ class TargetKeeper(Component, TaskOwner):
         self._pause = replication.pause
         self._inheritance_search = replication.inheritance_search
         self._last_count = replication.last_count
-        self.recovery = TargetRecovery(context, peers, replication, registry)
-        self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
         self._recovered = RecoveredComputers(context, peers)
+        self.other_servers = other_servers = OtherServers(context, peers, replication.releases, self._recovered)
+        self.recovery = TargetRecovery(context, peers, replication, registry, other_servers)
+        self._other_stores = OtherStoreRecovery(context, peers, self.recovery, places)
         self.locations = locations = TargetLocations(
             context, peers, replication.census, registry, self._recovered, observations
         )
         self.borrowed = BorrowedBlocks(context, peers, registry, locations)
         self._updater = TargetUpdater(
-            context, peers, replication, registry, self.recovery, self._recovered, locations, observations
+            context,
+            peers,
+            replication,
+            registry,
+            self.recovery,
+            self._recovered,
+            other_servers,
+            locations,
+            observations,
         )
         self.collector = TargetCollector(context, peers, registry, self._updater)
         maintenance.collector.longest_target_bin = self._longest_bin
@@ -113,7 +124,7 @@ class TargetKeeper(Component, TaskOwner):
         self._storage.tier.read = self._read_relied_on
         replication.fetcher.read_targets = self.read
         replication.offloader.targets = self
-        replication.releases.has_targets = lambda: bool(registry.records)
+        replication.releases.find_kept_on_targets = self._find_kept
 
     async def open(self) -> None:
         """Load the saved targets, their parity records and observations, and the list of recovered computers."""
@@ -184,6 +195,12 @@ class TargetKeeper(Component, TaskOwner):
         with suppress(DiskError, NoSpaceError):
             await self.registry.change(target, **fields)
 
+    def _find_kept(self, sender: NodeId | None) -> KeptOnTargets:
+        """Return which claims the targets must keep although another computer, `sender` if known, has released them."""
+        if not self.registry.records or self.other_servers.explain_release(sender):
+            return KeptOnTargets.NONE
+        return KeptOnTargets.ALL_FILES if self.other_servers.nodes() else KeptOnTargets.OWN
+
     # --- the status of targets
 
     async def check_states(self, connection: TargetConnection, *, use_cache: bool = False) -> None:
@@ -251,25 +268,36 @@ class TargetKeeper(Component, TaskOwner):
             is_out_of_reach=record.id in self.registry.out_of_reach and not connection.is_present,
             parity=self.parity.status(record.id) if connection.address.kind.has_parity else ParityStatus(),
             observed=self.observations.of(record.id),
+            silent_servers=tuple(one.called for one in name_nodes(self._members, self._find_silent_servers(record))),
+            is_of_cluster=bool(self.other_servers.nodes()),
         )
 
+    def _find_silent_servers(self, record: TargetRecord) -> set[NodeId]:
+        """Return the other servers that do not answer now, or did not answer a target's last update."""
+        return self.other_servers.out_of_reach() | self.other_servers.nodes().intersection(record.unasked)
+
     def lacks_other_computers(self, record: TargetRecord) -> bool:
-        """Whether a target lacks files or the current catalog of any of the owner's other computers."""
+        """Whether a target may lack files or the current catalog of any of the owner's other computers."""
+        if self._find_silent_servers(record):
+            return True
         copied = {head.device for head in self._updater.heads()}
         others = [head for head in self._members.own_heads() if head.entries and head.device not in copied]
         return record.lacks_recovered or not all(record.listing and record.listing.has(one) for one in marks_of(others))
 
     async def is_current(self, record: TargetRecord) -> bool:
-        """Whether a backup target is undamaged and up to date with this computer's catalogs.
+        """Whether a backup target is undamaged and up to date with the catalogs that this computer writes to it.
 
         It may also have other computers' catalogs, as after a recovery from it. It is outdated if, since its last
-        update, a member has reported data of the owner's revoked computers, or has left and handed that data on.
+        update, a member has reported data of the owner's revoked computers, or has left and handed that data on, or if
+        a silent server has returned.
         """
         if record.listing is None or record.listing.fault or record.is_damaged:
             return False
         if not record.updated or record.failure or await self._misses_discovery(record):
             return False
-        has_answered = set(record.unasked).difference(self._inheritance_search.unasked)
+        has_answered = set(record.unasked).difference(
+            self._inheritance_search.unasked, self.other_servers.out_of_reach()
+        )
         marks = marks_of(self._updater.heads())
         return not has_answered and set(marks) <= set(record.heads) and all(map(record.listing.has, marks))
 
@@ -482,6 +510,8 @@ class TargetKeeper(Component, TaskOwner):
             await self._eviction.catch_up(connection)
 
     def _describe_lack(self, name: str, progress: Progress) -> str:
+        if progress.lacks_quorum:
+            return f"{name} may lack files of the cluster, because too few of its hosts answer."
         if progress.awaited:
             members = join([one.name for one in name_nodes(self._members, progress.awaited)])
             verb = "has" if len(progress.awaited) == 1 else "have"

@@ -29,6 +29,7 @@ class Progress(Struct):
 
     They had not reported that data yet when the backups were written.
     """
+    lacks_quorum: bool = False
     is_finished: bool = False
     """Whether the update of a backup target has copied all the data that it should."""
     was_ahead: bool = False
@@ -61,4 +62,5 @@ class Progress(Struct):
             self.unreadable,
             self.found_fault,
             self.lacks_recovered,
+            self.lacks_quorum,
         )

@@ -23,6 +23,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.connection import TargetConnection
+from capsa.node.targets.other_servers import OtherServers
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
 from capsa.stores.base import BlockStore
@@ -92,7 +93,12 @@ class TargetRecovery(Component):
     """Imports catalogs, claims and blocks from a target or another block store into this node."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, registry: TargetRegistry
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        replication: ReplicationStack,
+        registry: TargetRegistry,
+        other_servers: OtherServers,
     ) -> None:
         super().__init__(context)
         self._segments = self._storage.segments
@@ -103,6 +109,7 @@ class TargetRecovery(Component):
         self._inheritance = replication.inheritance
         self._last_count = replication.last_count
         self._registry = registry
+        self._other_servers = other_servers
 
     async def recover(
         self, connection: TargetConnection, progress: Progress, *, unreadable_in_original: Set[BlockId] | None = None
@@ -153,11 +160,12 @@ class TargetRecovery(Component):
         """Import one computer's newest backup from a target during an update, and return its catalog heads.
 
         Unlike a recovery, this raises if a request for an object has failed. Otherwise the update would consider the
-        backup imported for good, and its prefix could be deleted later.
+        backup imported for good, and its prefix could be deleted later. The blocks of the other servers are left out,
+        because those servers look after them.
         """
         store.check_fully_listed()
         await store.salvage_again()
-        heads = await self._take_in(connection, store, states, progress)
+        heads = await self._take_in(connection, store, states, progress, in_use=self._other_servers.nodes())
         missed = sorted(progress.lacking)[:_MISSED_MAX]
         if missed != await self.missed(connection, states.prefix):
             key = _missed_key(connection, states.prefix)
@@ -212,6 +220,8 @@ class TargetRecovery(Component):
         states: States,
         progress: Progress,
         unreadable_in_original: Set[BlockId] | None = None,
+        *,
+        in_use: Container[NodeId] = (),
     ) -> list[Head]:
         """Import one computer's newest backup from a target, and return its catalog heads.
 
@@ -224,7 +234,7 @@ class TargetRecovery(Component):
         await self._take_releases(state.releases)
         omitted = {claim for one in state.omitted for claim in one.claims}
         if unreadable_in_original is None:
-            await self.take_claims(store, state.parts, progress, target=connection.id, omitted=omitted)
+            await self.take_claims(store, state.parts, progress, target=connection.id, omitted=omitted, in_use=in_use)
         else:
             choose = partial(self._find_lost_or_unreadable, unreadable_in_original)
             await self.take_claims(store, state.parts, progress, target=None, omitted=omitted, choose=choose)
@@ -315,12 +325,14 @@ class TargetRecovery(Component):
         *,
         target: str | None,
         omitted: Container[bytes] = (),
+        in_use: Container[NodeId] = (),
         choose: Callable[[Sequence[BlockId]], Awaitable[list[BlockId]]] | None = None,
     ) -> None:
         """Import claim parts and their releases from another store, with their blocks.
 
         If `target` is given, large data blocks stay on that target instead of being copied. A missing block is not
-        reported if only claims in `omitted` use it. `choose` selects the blocks to import; by default, all.
+        reported if only claims in `omitted` use it. `choose` selects the blocks to import; by default, all. No
+        blocks are imported for the claim parts of the computers in `in_use`.
         """
         owner = self._config.owner
         for digest in digests:
@@ -338,7 +350,9 @@ class TargetRecovery(Component):
             # A newer state from another target may need the blocks of an ended claim under a claim of its own.
             for some in batched([block for block in live if block not in blocks], LIST_MAX):
                 blocks.update(await self._segments.covering(some, owner))
-            if blocks:
+            if blocks and part.home in in_use:
+                await self._storage.store.claim(part)
+            elif blocks:
                 chosen = {block: blocks[block] for block in await choose(list(blocks))} if choose else blocks
                 await self._take_blocks(store, part, chosen, progress, target)
                 await self._storage.store.claim(part)

@@ -84,7 +84,10 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     Unlike `heads`, this includes catalogs that were merged into this computer's.
     """
     unasked: tuple[bytes, ...] = ()
-    """The nodes that had not yet reported the revoked computers' claims at the target's last update."""
+    """The nodes that had not yet reported the revoked computers' claims at the target's last update.
+
+    On a server, these include the other servers that did not answer that update.
+    """
     discoveries: int = 0
     """How often data of revoked computers had been discovered when the target's last update began.
 

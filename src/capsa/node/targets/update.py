@@ -13,13 +13,14 @@ from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.advice import advise
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import SEGMENT_SIZE, short_id
 from capsa.core.catalog.heads import Head
+from capsa.core.catalog.heads import newest as newest_heads
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.control.targets import Condition, DeviceMark
 from capsa.core.copies.locations import ClaimSpan
@@ -39,6 +40,7 @@ from capsa.node.state.claims import REMOVED_ELSEWHERE
 from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.observations import TargetObservations
+from capsa.node.targets.other_servers import Inquiry, OtherServers
 from capsa.node.targets.parity_upkeep import ParityUpkeep
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovered import RecoveredComputers
@@ -64,6 +66,8 @@ Until those claims and their releases are known, the update cannot tell what the
 """
 _HELD_PARTS_MAX: Final = 64
 """The maximum number of block lists (claim parts) that a target's update loads at once in its last copying round."""
+_CATCH_UP_ROUNDS: Final = 3
+"""The number of copying rounds after which an update stops chasing steady writes, however much is new."""
 _ROUNDS_MAX: Final = 50
 _BATCHES_AT_ONCE: Final = 2
 _SCRUB_SIZE: Final = 64 * 1024 * 1024
@@ -78,6 +82,8 @@ class _PartToCopy(Struct, frozen=True):
     """The signed releases (unpins) of those listed blocks that are no longer needed, and so not copied to the
     target.
     """
+    released: Mapping[BlockId, ClaimId]
+    """The blocks that only released claims list."""
 
 
 class _CopiedParts(Struct):
@@ -101,6 +107,8 @@ class _CopiedParts(Struct):
     """Whether the target's last state is from a former network, so that its releases must be written again."""
     unrecorded: Sequence[ClaimSpan] = ()
     """The claims (pins) of uploads that were still running, and so are not in the catalog that the target gets."""
+    inquiry: Inquiry = field(default_factory=Inquiry)
+    """Which nodes have failed to say what the owner's other servers have written."""
 
 
 class TargetUpdater(Component):
@@ -114,6 +122,7 @@ class TargetUpdater(Component):
         registry: TargetRegistry,
         recovery: TargetRecovery,
         recovered: RecoveredComputers,
+        other_servers: OtherServers,
         locations: TargetLocations,
         observations: TargetObservations,
     ) -> None:
@@ -128,6 +137,7 @@ class TargetUpdater(Component):
         self._registry = registry
         self._recovery = recovery
         self._recovered = recovered
+        self._other_servers = other_servers
         self._locations = locations
         self._observations = observations
         self._unreadable = UnreadableObjects(context, observations, self._fetch)
@@ -137,9 +147,10 @@ class TargetUpdater(Component):
     def heads(self) -> list[Head]:
         """Return the catalog heads to write to targets: this computer's, and those of revoked or recovered computers.
 
-        An uncommitted head that waits for a target to store it replaces its predecessor.
+        A server also writes those of the other servers. An uncommitted head that waits for a target to store it
+        replaces its predecessor.
         """
-        devices = self._own_devices() | self._recovered.carried()
+        devices = self._own_devices() | self._recovered.carried() | self._other_servers.devices()
         heads = [head for head in self._members.own_heads() if head.device in devices]
         if (offer := self._members.offers.to_targets) is None:
             return heads
@@ -152,12 +163,12 @@ class TargetUpdater(Component):
         return {self._config.node, own.device, *own.ended, *self._members.revoked()}
 
     def _copied_homes(self) -> set[NodeId]:
-        """Return the computers whose data is copied to targets: this one, and the owner's revoked or recovered ones."""
+        """Return the computers whose data this one looks after: itself, and the owner's revoked or recovered ones."""
         carried = map(self._members.home_of, self._recovered.carried())
         return {self._config.node, *self._members.revoked_devices(), *carried}
 
     async def still_listed(self) -> set[ClaimId]:
-        """Return the claims that another computer has released, while this computer's own catalog still lists them."""
+        """Return the claims that another computer has released, while the catalogs for the targets still list them."""
         values = await self._on_disk(self._state.values_under, REMOVED_ELSEWHERE)
         starts = ((value, start) for value in values.values() for start in range(0, len(value), CLAIM_ID_SIZE))
         return {ClaimId(value[start : start + CLAIM_ID_SIZE]) for value, start in starts}
@@ -171,7 +182,8 @@ class TargetUpdater(Component):
         # The search for revoked computers' claims must end first, because it may find further releases.
         await self._inheritance_search.wait(_INHERITANCE_SECONDS)
         noted = await self._on_disk(self._state.values_under, REMOVED_ELSEWHERE)
-        own, copied = self._own_devices(), {mark.device: mark.sequence for mark in marks}
+        own = self._own_devices() | self._other_servers.devices()
+        copied = {mark.device: mark.sequence for mark in marks}
         others = (head for head in self._members.own_heads() if head.device not in own)
         if noted and all(head.sequence <= copied.get(head.device, 0) for head in others):
             await self._on_disk(self._state.change_values, {}, [REMOVED_ELSEWHERE + name for name in noted])
@@ -342,6 +354,8 @@ class TargetUpdater(Component):
             elif lacked_claims and progress.lacking == progress.elsewhere:
                 progress.lacks_claims = True
                 _note_unknown_parts(self._revoked_heads() or heads, copy, progress)
+            silent = sorted(copy.inquiry.silent & self._other_servers.nodes())
+            await self._check_other_servers(store, heads, copy, progress)
             await self._check_catalog(store, heads)
             await store.flush()
             await store.wait_until_listed()
@@ -368,7 +382,7 @@ class TargetUpdater(Component):
                 heads=marks_of(heads),
                 failure="",
                 inherited=marks_of(inherited),
-                unasked=tuple(unasked),
+                unasked=tuple(sorted({*unasked, *silent})),
                 discoveries=discoveries,
                 lacks_recovered=progress.lacks_recovered,
             )
@@ -594,6 +608,21 @@ class TargetUpdater(Component):
                 ),
             )
 
+    async def _check_other_servers(
+        self, store: TargetStore, heads: Sequence[Head], copy: _CopiedParts, progress: Progress
+    ) -> None:
+        """Mark an update as incomplete if it lacks the root block of another server's catalog, or had no quorum.
+
+        Without a quorum, this computer may have releases whose catalogs it lacks, so the target must not get them.
+        """
+        devices = self._other_servers.devices()
+        theirs = [head for head in heads if head.device in devices and head.root_id]
+        present = await heads_with_root_in(store, theirs) if theirs else []
+        progress.lacks_quorum = copy.inquiry.lacks_quorum
+        _note_unknown_parts([head for head in theirs if head not in present], copy, progress)
+        if progress.lacks_quorum:
+            _note_unknown_parts(heads, copy, progress)
+
     async def _with_fallbacks(self, store: TargetStore, heads: Sequence[Head]) -> list[Head]:
         """Add the earlier heads of other computers on which this computer falls back, if the target has their roots.
 
@@ -601,8 +630,10 @@ class TargetUpdater(Component):
         only that head would hide the earlier catalogs from a recovery. A merged catalog needs no head of its own.
         """
         own, earlier = self._members.chain.own, list[Head]()
-        for device in {head.device for head in heads} - {self._config.node, own.device, *own.ended}:
-            earlier += self._members.earlier_heads(device)
+        for last in newest_heads(heads).values():
+            if last.device not in (self._config.node, own.device, *own.ended):
+                # Another server may have written further heads since, whose data this update has not copied.
+                earlier += (head for head in self._members.earlier_heads(last.device) if head.sequence <= last.sequence)
         unmerged = set(earlier).difference(self._members.merged_among(earlier))
         fallbacks = await heads_with_root_in(store, list(unmerged))
         return sorted({*heads, *fallbacks}, key=lambda head: (head.device, head.sequence, head.digest))
@@ -612,40 +643,58 @@ class TargetUpdater(Component):
     ) -> list[Head]:
         """Copy all claim parts that a target's store lacks, and return the catalog heads whose data it then has.
 
-        Commands keep running meanwhile, and may release data that older heads need. So the copying is repeated until
-        the heads do not change while the last claim parts are read.
+        Writes continue meanwhile, and may release data that older heads need. So each round reads the heads before it
+        lists the claim parts, and only the last round's heads are returned. Earlier rounds skip released data, because
+        those heads show its removal. The last round copies such data too, unless its releases are certain to be older
+        than the heads. If that data is gone already, another round follows.
         """
-        tried = set(copy.whole)
-        for _ in range(_ROUNDS_MAX):
-            heads, offer = self.heads(), self._members.offers.to_targets
+        tried, other_servers = set(copy.whole), self._other_servers
+        for number in range(_ROUNDS_MAX):
+            await other_servers.fetch_heads(copy.inquiry)
+            heads, offer, servers = self.heads(), self._members.offers.to_targets, other_servers.nodes()
+            await other_servers.fetch_parts(copy.inquiry)
             parts, recorded = await self._storage.store.parts(self._config.owner), set(offer.closes if offer else ())
             open_puts = await self._on_disk(self._state.target_parts.spans_of_open_puts)
             copy.unrecorded = [span for span in open_puts if span.claim not in recorded]
-            homes = self._copied_homes()
+            homes = self._copied_homes() | servers
             new = [one for one in parts if one not in tried and self._foreign.get(one, self._config.node) in homes]
-            is_last = len(new) <= _HELD_PARTS_MAX and heads == self.heads()
+            is_last = len(new) <= _HELD_PARTS_MAX or number >= _CATCH_UP_ROUNDS
+            # Another server's release can arrive before its head, so only a later round knows which of them is older.
+            is_last &= not (servers and new and number == 0)
+            if not is_last:
+                await other_servers.fetch_releases(new)
             for digests in batched(new, _HELD_PARTS_MAX if is_last else 1):
-                due = [one for digest in digests if (one := await self._read_part(digest, homes, copy))]
-                is_last &= heads == self.heads()
+                read = [part for digest in digests if (part := await self._storage.readable_part(digest))]
+                due = [one for part in read if (one := await self._plan_part(part, homes, copy))]
+                may_be_outdated = bool(servers) or heads != self.heads()
+                # Compaction may have deleted a claim part that the heads need.
+                is_last &= not may_be_outdated or len(read) == len(digests)
                 for one in due:
                     await self._add_part(connection, store, one.part, one.blocks, copy, progress)
-                    copy.releases.update(one.releases)
-            tried.update(new)
+                    if is_last and may_be_outdated:
+                        is_last = await self._copy_released(store, one, progress)
+                    if not (is_last and may_be_outdated):
+                        copy.releases.update(one.releases)
+            tried.update(one for one in new if self._foreign.get(one, self._config.node) in homes)
             if is_last:
                 return heads
         raise BusyError("Your files changed faster than they could be copied.", "Try again when less is stored.")
 
-    async def _read_part(self, digest: bytes, homes: Set[NodeId], copy: _CopiedParts) -> _PartToCopy | None:
+    async def _copy_released(self, store: TargetStore, due: _PartToCopy, progress: Progress) -> bool:
+        """Copy the blocks of a claim part's released claims to a target, and return whether all were found."""
+        wanted = {block: due.released[block] for block in await store.missing(list(due.released))}
+        return not await self._copy_blocks(store, wanted, due.part.sizes, progress)
+
+    async def _plan_part(self, part: ClaimPart, homes: Set[NodeId], copy: _CopiedParts) -> _PartToCopy | None:
         """Return a claim part with the blocks and releases to copy to a target, or None if it is to be skipped.
 
         `homes` are the computers whose claim parts are copied.
         """
-        if (part := await self._storage.readable_part(digest)) is None:
-            return None
+        digest = part.digest
         if part.home not in homes:
             self._foreign[digest] = part.home
             return None
-        if digest in copy.in_other_stores and not self._members.is_own(part):
+        if digest in copy.in_other_stores and self._is_carried(part):
             return None
         still_listed = copy.still_listed
         blocks, released = (
@@ -655,7 +704,12 @@ class TargetUpdater(Component):
         blocks |= {block: item.claim for item in part.items if item.claim in still_listed for block in item.ids}
         needs_releases = len(blocks) < len(part.sizes) or copy.is_conversion
         releases = await self._segments.releases(part.owner, released, LIST_MAX) if needs_releases else ()
-        return _PartToCopy(part, blocks, self._without(releases, still_listed))
+        others = {block: item.claim for block, _, item in part.blocks if block not in blocks} if needs_releases else {}
+        return _PartToCopy(part, blocks, self._without(releases, still_listed), others)
+
+    def _is_carried(self, part: ClaimPart) -> bool:
+        """Whether a claim part that goes to the targets is from a lost computer that was recovered but not revoked."""
+        return not self._members.is_own(part) and part.home not in self._other_servers.nodes()
 
     async def copy_part(
         self,
@@ -690,7 +744,7 @@ class TargetUpdater(Component):
             released = set(await self._segments.released_in(part.digest)) - copy.still_listed
             if blocks_only_of(part, unneeded, released).issuperset(lacking):
                 copy.omitted[part.digest], lacking = OmittedClaims(part.digest, tuple(sorted(unneeded))), []
-        if lacking and not self._members.is_own(part) and not await self._find_elsewhere(connection, lacking):
+        if lacking and self._is_carried(part) and not await self._find_elsewhere(connection, lacking):
             # A carried computer's lost data must not block all updates: only that computer could release all of it.
             claims = {item.claim for item in part.items if not set(item.ids).isdisjoint(lacking)}
             copy.omitted[part.digest], progress.lacks_recovered = (

@@ -16,8 +16,8 @@ JSON:
   keys are locked.
 - `add`, `sync`: `target{…}` for a new target, and then for each target `update{id, name, state, copied, repaired,
   freed, failure, advice, same_disk, is_disk, elsewhere, may_lack_inherited, lacks_other_computers, warnings[],
-  corrected_sectors, parity_advice}`. Here, `corrected_sectors` counts only those that this update has found. `state` is
-  `current`, `absent` or `failed`.
+  corrected_sectors, parity_advice, silent_servers[]}`. Here, `corrected_sectors` counts only those that this update has
+  found. `state` is `current`, `absent` or `failed`. `silent_servers[]` names the other servers that did not answer.
 - `import`: `size` (the bytes that were imported), `left_out` (the number of blocks for which there was no space),
   `unreadable` (the number of blocks that were damaged or missing on the target), `warnings`.
 """
