@@ -12,7 +12,8 @@ import pytest
 
 from tests.big.haproxy import Haproxy, Server
 from tests.node.network import noise
-from tests.walks.households import YES, type_lines
+from tests.walks.disks import disks
+from tests.walks.households import YES, type_lines, with_values
 from tests.walks.lan import lan
 from tests.walks.local_cluster import try_the_readme
 from tests.walks.machines import Machine
@@ -89,6 +90,8 @@ def test_an_operator_sets_up_a_cluster_changes_its_hosts_and_survives_a_lost_maj
             pasted.write(f"export AWS_EC2_METADATA_DISABLED=true AWS_CA_BUNDLE={balancer.certificate}\n")
             pasted.writelines(re.findall(r"^ *export AWS_\w*ACCESS_KEY.*\n", added, re.MULTILINE))
         walker.walk(walk("storage cluster with S3"))
+        disk = stack.enter_context(disks("backup")) / "backup"
+        walker.walk(with_values(walk("the cluster is backed up"), {"/media/backup": str(disk)}))
         walker.walk(walk("a host is restarted"))
 
         end_service(hosts["store1"].folder)
