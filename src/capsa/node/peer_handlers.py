@@ -387,7 +387,7 @@ class PeerHandlers(Component):
         if not self._members.roster.is_member(note.owner):
             raise NotMemberError("The owner of this release is not a member of the network.")
         await self._store.release(note)
-        await self._releases.ended(note)
+        await self._releases.ended(note, sender=session.peer.node)
         abandoned = self._unclaimed.note_released(note.claims, note.owner)
         await self._collector.abandon_released([*abandoned, *self._collector.own_uploads(note.claims)], note.owner)
         return Released(), ()
