@@ -63,8 +63,14 @@ def test_a_holder_without_room_takes_the_list_of_files(limit, offline):
 def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart():
     async def main(world):
         grid = await crowded(world, "capacity")
-        await restart(grid, "ben", page_allowance=6 * 16 * 1024)
-        await grid.wait_connected("laptop", "ben")
+
+        async def restart_holder(**settings):
+            await grid.host("ben").stop()
+            grid.change("ben", **settings)
+            grid.start("ben")
+            await grid.wait_connected("laptop", "ben")
+
+        await restart_holder(page_allowance=6 * 16 * 1024)
 
         async def copies(size):
             async def store(client):
@@ -76,12 +82,10 @@ def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart():
             return (await grid.run("laptop", store))[0]
 
         assert [await copies(100) for _ in range(4)] == [2, 2, 2, 1]  # a block and a claim part each
-        await grid.host("ben").stop()
-        grid.start("ben")
-        await grid.wait_connected("laptop", "ben")
+        await restart_holder()
         assert await copies(100) == 1
 
-        await restart(grid, "ben", page_allowance=PAGE_ALLOWANCE)
+        await restart_holder(page_allowance=PAGE_ALLOWANCE)
         await asyncio.sleep(700)
         assert [await copies(100), await copies(100_000)] == [2, 1]
 
