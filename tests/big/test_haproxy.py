@@ -18,8 +18,9 @@ from capsa.api.web.certificates import own_certificate
 from capsa.frontends.http.serving import CONNECTIONS_MAX
 from tests.frontends.cli.inprocess import run_well
 from tests.frontends.cli.networks import until
-from tests.frontends.s3.conftest import ALL, Bucket, Program, far_from_aws
+from tests.frontends.s3.conftest import ALL, MIB, Bucket, Program, far_from_aws
 from tests.frontends.s3.hosts import ask, cluster, connect
+from tests.frontends.s3.uploads import Upload
 
 pytestmark = pytest.mark.big
 CONFIGURATION = Path(__file__).parents[2] / "packages" / "haproxy" / "haproxy.cfg"
@@ -69,7 +70,10 @@ def test_no_request_fails_in_a_rolling_restart(tmp_path, hosts):
         bucket, has_ended = clients[0], threading.Event()
         bucket.create_bucket()
         for name in ("a", "b c", "d/é+%", "e/f", "g", "h"):
-            bucket.put(name, b"content")
+            upload = Upload(bucket, name)
+            for number in (1, 2):
+                upload.send(number, bytes(5 * MIB))
+            upload.complete()
         link = bucket.s3.generate_presigned_url("get_object", {"Bucket": "films", "Key": "a"})
         assert ask(URL, link.removeprefix(URL), authority=trusted).status == 200
 

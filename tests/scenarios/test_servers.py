@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from capsa.api.files.put import write
 from capsa.api.health.assessment import assess
+from capsa.api.mount.volume import open_volume
 from capsa.api.view.top_folders import NotEmptyError, change_rules, make_top_folder, remove_top_folder
 from capsa.client.scan.jobs import ignore_progress
 from capsa.core.catalog.labels import CorsRule, FolderRules, Versioning
@@ -175,6 +176,26 @@ def test_a_host_that_has_forgotten_a_write_counts_only_after_it_has_caught_up(wi
         await cluster.catch_up()
         await cluster.stop("n1")
         assert await value_at(programs, "n3") == written.stores
+
+    with_servers(story)
+
+
+@pytest.mark.safety
+def test_the_mount_of_a_server_shows_a_write_at_once_and_fails_when_cut_off(with_servers):
+    async def story(cluster, programs):
+        async def look(connection):
+            async with open_volume(connection) as volume:
+                assert await volume.open(f"/now/{NAME}") is None
+                written = await programs.write("n1", NAME)
+                _, status = await volume.open(f"/now/{NAME}")
+                assert status.size == written.stores
+                cluster.split("n3")
+                with pytest.raises(NoQuorumError):
+                    await volume.open(f"/now/{NAME}")
+                with pytest.raises(NoQuorumError):
+                    await volume.listing(f"/now/{BUCKET}")
+
+        await cluster.command("n3", look)
 
     with_servers(story)
 

@@ -117,7 +117,7 @@ def make_node(
         repair_share=(settings.repair_share or REPAIR_PERCENT) / 100,
         # A node on a read-only disk has no connections, and its setting cannot be changed to get at the files.
         consistency=Consistency.EVENTUAL if read_only else Consistency(settings.consistency or Consistency.AUTO),
-        is_server=_is_server(settings),
+        is_server=is_server(settings),
         identify_files=home.identify_files,
         offload_when_full=bool(settings.offload_when_full),
         packs=settings.packs != "no",
@@ -154,7 +154,7 @@ def make_node(
     )
 
 
-def _is_server(settings: HomeSettings) -> bool:
+def is_server(settings: HomeSettings) -> bool:
     """Whether a computer serves S3 to other computers, directly or through a proxy, or asks for a quorum."""
     if settings.consistency == Consistency.QUORUM:
         return True
