@@ -23,7 +23,8 @@ exec haproxy -W -db -f /etc/haproxy/haproxy.cfg
 """
 _MAKE_CERTIFICATE: Final = f"""
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -keyout front.key -out front.crt \\
-    -subj /CN={GATEWAY_NAME} -addext subjectAltName=DNS:{GATEWAY_NAME},IP:127.0.0.1
+    -subj /CN={GATEWAY_NAME} -addext subjectAltName=DNS:{GATEWAY_NAME},IP:127.0.0.1 \\
+    -addext basicConstraints=critical,CA:FALSE
 cat front.crt front.key > capsa/front.pem
 """
 _LOADED: Final = "Loading success"

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any, Final
 
-from botocore.exceptions import BotoCoreError, ClientError
+from botocore.exceptions import BotoCoreError, ClientError, EndpointConnectionError
 
 from capsa.testing.linearizability import ABSENT, ANY, Answer, Request, find_impossible
 from tests.big.s3_clients import BUCKET, RecordingClient
@@ -59,6 +59,9 @@ class Registers:
             send()
         except ClientError as error:
             answer = _answer_of(error.response["Error"]["Code"])
+        except EndpointConnectionError:
+            # The request was never sent. Each request that may still take effect makes the check slower.
+            return
         except BotoCoreError:
             answer = Answer.NONE
         self.histories[name].append(Request(began, time.monotonic(), expects, stores, answer, client.endpoint))
