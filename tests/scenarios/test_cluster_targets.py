@@ -442,11 +442,12 @@ def test_a_file_of_another_host_that_a_laptop_removes_stays_on_the_target_until_
         await ann.check()
 
 
-def test_a_target_keeps_the_files_of_a_host_that_is_no_server_any_more(tell):
+@pytest.mark.parametrize("host", ["three", "ann"], ids=["another host", "its own host"])
+def test_a_target_keeps_the_whole_cluster_when_a_host_is_no_server_any_more(tell, host):
     @tell
     async def story(ann):
-        ann.grid.change("three", is_server=False)
-        await ann.restart("three")
+        ann.grid.change(host, is_server=False)
+        await ann.restart(host)
         await follow(ann)
         await ann.check()
 

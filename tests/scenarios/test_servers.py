@@ -14,16 +14,20 @@ from capsa.api.health.assessment import assess
 from capsa.api.mount.volume import open_volume
 from capsa.api.view.top_folders import NotEmptyError, change_rules, make_top_folder, remove_top_folder
 from capsa.client.scan.jobs import ignore_progress
-from capsa.core.catalog.labels import CorsRule, FolderRules, Versioning
+from capsa.client.shared_keys import check_removals_readable
+from capsa.core.catalog.labels import CorsRule, FolderRules, Labels, Versioning
 from capsa.core.health.files import Safety
+from capsa.core.quorum.hosts import HostSet
 from capsa.core.quorum.requirement import Caller
-from capsa.errors import NoQuorumError
+from capsa.errors import ChangedError, NoQuorumError
+from capsa.node.members.membership import Members
 from capsa.node.quorum.proposer import Proposer
+from capsa.node.quorum.servers import Servers as ServersOfNode
 from capsa.node.quorum.turns import Turn, Turns
 from capsa.runtime import TaskGroup, concurrently
 from capsa.testing.linearizability import ABSENT, Answer
 from capsa.testing.swarm.servers.cluster import Servers
-from capsa.testing.swarm.servers.programs import BUCKET, Programs
+from capsa.testing.swarm.servers.programs import BUCKET, Programs, in_one_piece
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copy_disk
 from capsa.testing.world.world import simulate
@@ -77,6 +81,24 @@ def cut_at_proposal(patch, cluster, home, *, after_seconds=0.0):
     patch.setattr(Proposer, "choose", choose_once)
 
 
+async def write_and_lose_the_votes(cluster, programs, home):
+    """Let the other hosts accept a write, and cut its host off before it hears that."""
+    choose = Proposer.choose
+
+    async def hear_no_reply(self, proposal):
+        patch.setattr(Proposer, "choose", choose)
+        patch.setattr(self._rounds, "_take_in", cut_off)
+        return await choose(self, proposal)
+
+    async def cut_off(node, message):
+        cluster.split(home)
+        raise NoQuorumError("The reply was lost.")
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Proposer, "choose", hear_no_reply)
+        return await programs.write(home, NAME)
+
+
 # --- who is a server
 
 
@@ -107,6 +129,105 @@ def test_two_servers_that_have_met_let_their_owner_work_apart(with_servers):
                 await cluster.command(home, lambda connection: connection.contents(Caller.SHARED_KEY))
 
     with_servers(story, servers=2)
+
+
+@pytest.mark.safety
+def test_a_laptop_that_falls_asleep_between_its_head_and_its_pages_stops_no_server(with_servers, monkeypatch):
+    async def story(cluster, programs):
+        laptop, has_arrived, note = cluster.grid.members["n4"].device.node, asyncio.Event(), Members._note
+
+        def watch(self, learned, *arguments, **options):
+            if self._config.node != laptop and any(head.device == laptop for head in learned.heads):
+                has_arrived.set()
+            return note(self, learned, *arguments, **options)
+
+        async def list_with_a_shared_key(view):
+            await check_removals_readable(view.sight.contents)
+            return [entry.name for entry in await view.listing(f"{BUCKET}/", "", "", 10)]
+
+        cluster.split("n4")
+        await cluster.settle()
+        await cluster.grid.put("n4", {f"{BUCKET}/from the road": b"content"})
+        monkeypatch.setattr(Members, "_note", watch)
+        cluster.split()
+        await has_arrived.wait()
+        await cluster.cut_power("n4")
+        await cluster.settle()
+        for home in ("n1", "n2", "n3"):
+            assert (await programs.write(home, NAME, ABSENT)).answer is Answer.DONE
+            assert await programs.ask(home, list_with_a_shared_key) == [NAME]
+            assert (await programs.delete(home, NAME)).answer is Answer.DONE
+        cluster.start("n4")
+        await cluster.catch_up()
+        assert await listed(cluster, "n1") == [f"{BUCKET}/from the road"]
+
+    with_servers(story, laptops=1)
+
+
+@pytest.mark.safety
+def test_a_third_server_blocks_no_command_until_all_three_have_been_on_together(with_servers):
+    async def story(cluster, programs):
+        await cluster.stop("n2")
+        await restart(cluster, "n3", is_server=True)
+        await cluster.grid.put("n3", {"third": b"content"})
+        await cluster.stop("n3")
+        cluster.start("n2")
+        await cluster.settle()
+        assert (await programs.write("n1", NAME)).answer is Answer.DONE
+        await cluster.stop("n2")
+        await cluster.grid.put("n1", {"first": b"content"})
+
+        cluster.start("n2")
+        cluster.start("n3")
+        await cluster.settle()
+        cluster.split("n1")
+        with pytest.raises(NoQuorumError):
+            await listed(cluster, "n1")
+
+    with_servers(story, servers=2, laptops=1)
+
+
+@pytest.mark.safety
+def test_a_restored_one_of_two_servers_serves_no_deleted_object(with_servers):
+    async def story(cluster, programs):
+        await programs.write("n1", NAME)
+        await cluster.settle()
+        backup = copy_disk(cluster.world, cluster.host("n2").disk)
+        await programs.delete("n1", NAME)
+        for home in cluster.homes:
+            await cluster.stop(home)
+        cluster.host("n2").disk = backup
+        cluster.grid.change("n2", identify_files=lambda: b"other files")
+        cluster.start("n2")
+        await cluster.settle()
+        assert await programs.read("n2", NAME) is None
+
+    with_servers(story, servers=2)
+
+
+@pytest.mark.safety
+def test_a_host_that_is_restored_from_before_its_upgrade_counts_in_no_majority(with_servers, monkeypatch):
+    async def story(cluster, programs):
+        open_servers = ServersOfNode.open
+
+        async def open_as_the_previous_release_left_it(self):
+            await open_servers(self)
+            if self._config.node == cluster.grid.members["n2"].device.node:
+                self.confirmed, self._has_taken_part = HostSet(self.confirmed.hosts), False
+
+        backup = copy_disk(cluster.world, cluster.host("n2").disk)
+        await cluster.stop("n3")
+        await programs.write("n1", NAME)
+        for home in ("n1", "n2"):
+            await cluster.stop(home)
+        cluster.host("n2").disk = backup
+        monkeypatch.setattr(ServersOfNode, "open", open_as_the_previous_release_left_it)
+        cluster.start("n2")
+        cluster.start("n3")
+        await cluster.settle()
+        assert await programs.read("n3", NAME) is None
+
+    with_servers(story)
 
 
 @pytest.mark.full
@@ -257,22 +378,9 @@ def test_a_failed_write_never_follows_a_put_that_found_the_file_unchanged(with_s
 
 @pytest.mark.safety
 @pytest.mark.parametrize("is_deleted", [False, True], ids=["kept", "deleted meanwhile"])
-def test_a_write_that_was_chosen_without_its_writer_keeps_its_content(with_servers, monkeypatch, is_deleted):
+def test_a_write_that_was_chosen_without_its_writer_keeps_its_content(with_servers, is_deleted):
     async def story(cluster, programs):
-        choose = Proposer.choose
-
-        async def hear_no_reply(self, proposal):
-            monkeypatch.setattr(Proposer, "choose", choose)
-            monkeypatch.setattr(self._rounds, "_take_in", cut_off)
-            return await choose(self, proposal)
-
-        async def cut_off(node, message):
-            cluster.split("n3")
-            raise NoQuorumError("The reply was lost.")
-
-        monkeypatch.setattr(Proposer, "choose", hear_no_reply)
-        failed = await programs.write("n3", NAME)
-        monkeypatch.undo()
+        failed = await write_and_lose_the_votes(cluster, programs, "n3")
         assert (failed.answer, await value_at(programs, "n1")) == (Answer.FAILED, failed.stores)
         if is_deleted:
             await programs.delete("n1", NAME)
@@ -288,6 +396,20 @@ def test_a_write_that_was_chosen_without_its_writer_keeps_its_content(with_serve
         assert (await cluster.command("n3", partial(assess, patience=None))).health_status.safety is Safety.SAFE
 
     with_servers(story)
+
+
+@pytest.mark.safety
+def test_a_backup_on_one_of_two_servers_does_not_undo_a_write_that_the_other_has_shown(with_servers):
+    async def story(cluster, programs):
+        failed = await write_and_lose_the_votes(cluster, programs, "n1")
+        assert (failed.answer, await value_at(programs, "n2")) == (Answer.FAILED, failed.stores)
+        await cluster.settle()
+        await cluster.grid.put("n1", {"unrelated": b"content"})
+        cluster.split()
+        await cluster.settle()
+        assert [await value_at(programs, home) for home in cluster.homes] == [failed.stores] * 2
+
+    with_servers(story, servers=2)
 
 
 @pytest.mark.full
@@ -334,5 +456,25 @@ def test_a_bucket_is_not_removed_if_another_host_has_just_stored_an_object(with_
 
         await programs.ask("n1", lambda view: make_top_folder(view, BUCKET, FolderRules(Versioning.ENABLED)))
         assert isinstance(await programs.ask("n1", remove_late), NotEmptyError)
+
+    with_servers(story)
+
+
+@pytest.mark.safety
+def test_an_object_is_not_stored_if_another_host_has_just_removed_its_bucket(with_servers):
+    async def story(cluster, programs):
+        async def write_late(view):
+            record = view.record
+
+            async def record_late(*arguments):
+                await programs.ask("n2", lambda other: remove_top_folder(other, BUCKET))
+                return await record(*arguments)
+
+            view.record = record_late
+            await view.write(NAME, in_one_piece(b"content"), len, Labels)
+
+        await programs.ask("n1", lambda view: make_top_folder(view, BUCKET, FolderRules(Versioning.ENABLED)))
+        assert isinstance(await programs.ask("n1", write_late), ChangedError)
+        assert await listed(cluster, "n3") == []
 
     with_servers(story)

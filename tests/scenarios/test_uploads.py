@@ -239,6 +239,19 @@ def test_any_host_frees_expired_uploads_and_those_whose_host_died_while_it_abort
 
 
 @pytest.mark.safety
+def test_a_host_whose_clock_is_ahead_frees_no_upload(tmp_path):
+    async def story(hosts):
+        upload = await hosts.begin("n1")
+        await hosts.send("n1", upload, 1, ONE)
+        hosts.servers.host("n3").clock.offset = LIFETIME_SECONDS + 3600.0
+        await hosts.listed("n3")
+        await hosts.servers.settle()
+        await hosts.complete("n1", upload)
+        assert await hosts.history("n2") == [ONE]
+
+    with_gateways(tmp_path, story)
+
+
 def test_emptying_the_bin_neither_waits_for_an_upload_nor_destroys_its_parts(tmp_path):
     async def story(hosts):
         async def send_and_empty(uploads, view, found):

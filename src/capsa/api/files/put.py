@@ -113,7 +113,7 @@ async def put_sources(
     options = await _for_network(connection, options)
     files, run = connection.files(), PutRun(sources, options, begin=begin, before_removal=before_removal)
     if not dry_run:
-        await files.recorder.settle()
+        await files.recorder.resolve_failed_writes()
     for folder in () if dry_run else filter(is_folder, sources.paths):
         track_folder(connection, folder, sources.stored_path_of(folder))
     if expected is not None:

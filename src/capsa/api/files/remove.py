@@ -82,7 +82,7 @@ class Removal:
         unreadable. With `from_snapshots`, that error is raised.
         """
         if not self._dry_run:
-            await connection.files().recorder.settle()
+            await connection.files().recorder.resolve_failed_writes()
         paths, prefixes = await find_paths(connection, self._paths), await find_paths(connection, self._prefixes)
         ranges = [*map(PathRange.only, paths), *(some for prefix in prefixes for some in PathRange.of_folder(prefix))]
         if self._from_snapshots:

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.view.guard import CatalogContext, Guard, LoadCatalog
-from capsa.client.commit.changes import UNPLACED, Change, Changed, ClashError, NewNote, NewVersion
+from capsa.client.commit.changes import UNPLACED, Change, Changed, ClashError, NewNote, NewVersion, SeenBucket
 from capsa.client.encode.intake import Content, Destination, Intake, IntakeBuffers, Observer
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.access import Right
@@ -263,8 +263,9 @@ class ObjectView:
             _check_target(view, name, condition)
             return histories.overwrite(view, keeping, self.now, folder=_is_folder(name))
 
+        path, bucket = arrival.entry.key, await self._seen_bucket(name)
         changed = await self.submit(
-            Change(arrival.entry.key, decide, arrival, condition is not None, needs_holder=True, note=note)
+            Change(path, decide, arrival, condition is not None, needs_holder=True, note=note, bucket=bucket)
         )
         assert changed.version is not None
         return changed.version
@@ -319,6 +320,9 @@ class ObjectView:
         """Commit a change to the catalog. The caller has already checked the permissions."""
         return await self.sight.connection.commits.submit(self.sight.files.catalog, change)
 
+    async def _seen_bucket(self, name: str) -> SeenBucket:
+        return SeenBucket.of(await self.sight.contents.look_up(stored_form(name.partition(SEPARATOR)[0])))
+
     async def _check_write(self, name: str, retain_until: int) -> str:
         path = path_of_name(name)
         await self.rules(name)
@@ -368,7 +372,8 @@ class ObjectView:
                 return Edit()
             return histories.delete(view, keeping, marker, self.now)
 
-        return (await self.submit(Change(path, decide, has_condition=condition is not None))).edit
+        change = Change(path, decide, has_condition=condition is not None, bucket=await self._seen_bucket(name))
+        return (await self.submit(change)).edit
 
 
 def _is_folder(name: str) -> bool:

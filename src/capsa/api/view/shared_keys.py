@@ -45,7 +45,7 @@ async def add_shared_key(connection: CommandContext, key: AccessKey) -> Spread:
 
 
 async def remove_shared_key(connection: CommandContext, name: str) -> Spread:
-    """Remove the shared access key with this name or id for ever. A repeat only asks the hosts to confirm again.
+    """Remove the shared access key with this name or id for ever. A repeat asks the hosts to confirm again.
 
     Raises `NotFoundError`, and `UsageError` if two hosts have given the name to different keys at the same time.
     """
@@ -55,8 +55,8 @@ async def remove_shared_key(connection: CommandContext, name: str) -> Spread:
         raise no_such_key()
     valid = [one.key for one in named if not one.is_removed]
     key = only_key(valid) if valid else named[-1].key
-    if valid:
-        with connection.link.changes.exempt():
-            await record_removal(connection.files().recorder, key.id)
+    # A repeat commits again, because the hosts confirm only the head, and may lack the pages of the first commit.
+    with connection.link.changes.exempt():
+        await record_removal(connection.files().recorder, key.id)
     await asyncio.to_thread(AccessKeys(connection.home.root).note_removed, [key.id])
     return Spread(key, await sync_with_hosts(connection.link))

@@ -231,13 +231,14 @@ class Uploads:
     async def _sweep(self, view: ObjectView) -> None:
         """Import old uploads once. From time to time, free expired uploads, and forget the hashes of ended ones."""
         await self._import_old_folder(view)
-        if abs((now := view.now) - self._swept_at) <= SWEEP_SECONDS:
+        if abs(view.now - self._swept_at) <= SWEEP_SECONDS:
             return
-        self._swept_at = now
+        self._swept_at = view.now
         with suppress_and_log(CapsaError, reason="A later request frees the expired uploads."):
             for claim in self.hashes.claims():
                 if await _is_over(view, claim):
                     self.hashes.drop(claim)
+            now = await _agreed_time(view)
             # The nodes no longer protect the blocks of uploads that expired earlier than this.
             paths = paths_of_expired(max(self._expired_until, now - PENDING_SECONDS), now)
             # Ended uploads are included, because a host may have died between ending an upload and freeing its blocks.
@@ -261,10 +262,15 @@ async def _look_up_open(view: ObjectView, claim: ClaimId) -> Upload | None:
 
 async def _is_over(view: ObjectView, claim: ClaimId) -> bool:
     """Whether an upload has certainly expired or ended. One that is only missing may be in an unreadable catalog."""
-    if has_expired(claim, view.now):
+    if has_expired(claim, await _agreed_time(view)):
         return True
     is_known = await look_up_upload(view.sight.contents, claim, even_if_ended=True) is not None
     return is_known and await look_up_upload(view.sight.contents, claim) is None
+
+
+async def _agreed_time(view: ObjectView) -> float:
+    """Return the time by which uploads are freed: this host's, or that of most other nodes if theirs is earlier."""
+    return view.now - (await view.sight.connection.link.ask(CheckUploadRules())).clock_lead
 
 
 async def _promised_copies(view: ObjectView, options: UploadOptions) -> int:

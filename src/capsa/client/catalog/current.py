@@ -143,6 +143,8 @@ class CurrentContents(CatalogView):
         """The devices whose newest catalogs are missing or partly unreadable, in a way that the user must be told."""
         self.awaited: set[NodeId] = set()
         """The devices, revoked or not, whose catalogs lack blocks that an offline node may have."""
+        self._outside_cluster: set[NodeId] = set()
+        """The devices with missing pages whose writes no quorum covers, if this computer is a server in a cluster."""
         self.missing_pages: dict[BlockId, None] = {}
         """The ids of the catalog pages that could not be fetched, as an ordered set."""
         self.lost_catalogs: list[LostCatalog] = []
@@ -190,14 +192,15 @@ class CurrentContents(CatalogView):
 
     def check_current(self) -> None:
         """Raise `IncompleteError` if an earlier catalog stands in for one that may have an acknowledged write."""
-        if gaps := self.open_gaps():
-            error = incomplete(gaps.values(), "The result could be out of date")
+        if gaps := [gap for device, gap in self.open_gaps().items() if device not in self._outside_cluster]:
+            error = incomplete(gaps, "The result could be out of date")
             error.advice += advise_on_eventual_consistency()
             raise error
 
     def open_gaps(self) -> dict[NodeId, Gap]:
         """Return the reported gaps, and also those of revoked devices whose missing pages an offline node may have."""
-        return {device: Gap(device, revoked=True) for device in sorted(self.awaited)} | self.gaps
+        awaited = sorted(self.awaited - self._outside_cluster)
+        return {device: Gap(device, revoked=True) for device in awaited} | self.gaps
 
     async def read(self, missing: Iterable[MissingHead] = ()) -> CurrentContents:
         """Prepare the catalog for reading, and return `self`.
@@ -298,6 +301,11 @@ class CurrentContents(CatalogView):
         elif reply.revoked:
             losses = self._acknowledged_losses if reply.acknowledged else self.lost_catalogs
             losses.append(LostCatalog(head.digest, gap.called))
+        if reply.is_outside_cluster and not reply.revoked:
+            self._outside_cluster.add(head.device)
+            if not complete_missing:
+                # A laptop may fall asleep after it has sent a head. That is as if the head had not arrived yet.
+                return
         if matters(revoked=reply.revoked, lost=lost, complete_missing=complete_missing):
             self._note(gap)
 

@@ -23,6 +23,7 @@ from capsa.core.catalog.histories import (
     current_without,
     lamport_for_renewal,
 )
+from capsa.core.catalog.labels import Versioning, labels_of
 from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.notes import describe, make_note, note_on
 from capsa.core.catalog.removals import Note, notes_in
@@ -31,7 +32,7 @@ from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.ids import NodeId
-from capsa.errors import BusyError, CapsaError, OutbidError, RefusedError
+from capsa.errors import BusyError, CapsaError, ChangedError, OutbidError, RefusedError
 
 VERSIONS_MAX: Final = 8192
 """The maximum number of versions that one commit removes."""
@@ -76,6 +77,20 @@ class NewNote(Struct, frozen=True):
     """Gets the marks of those notes, as they were before the commit. It may raise to refuse the change."""
 
 
+class SeenBucket(Struct, frozen=True):
+    """What a request has assumed of its bucket."""
+
+    path: str
+    versioning: Versioning | None
+    """None if the top-level folder does not exist, or was not made as a bucket."""
+
+    @classmethod
+    def of(cls, view: PathView) -> SeenBucket:
+        """Describe a bucket by its entries in the catalog."""
+        rules = None if view.current is None else labels_of(view.current).rules
+        return cls(view.path, None if rules is None else rules.versioning)
+
+
 class Change(Struct, frozen=True):
     """A requested change to one path in the catalog."""
 
@@ -92,6 +107,8 @@ class Change(Struct, frozen=True):
     """Whether the change is meant to set or remove a bucket's settings. No other may end its default retention."""
     note: NewNote | None = None
     """A note to add, if any. The change and its note are committed or refused together."""
+    bucket: SeenBucket | None = None
+    """If given, the change is refused unless its bucket is still the same."""
 
     @property
     def is_promised(self) -> bool:
@@ -206,11 +223,14 @@ class ChangeSet:
         no_holder = await self._find_no_holder(changes)
         changed, files, emptied, now = {}, set[str](), set[str](), transaction.retention_time
         notes = await _look_up_notes(transaction.before, {change.note.depends_on for change in changes if change.note})
+        buckets = await transaction.before.look_up_all({change.bucket.path for change in changes if change.bucket})
         for change in changes:
             status = statuses[change.path]
             if status.above is None and (above := next((one for one in folders_of(change.path) if one in files), None)):
                 status = replace(status, above=above)
             try:
+                if (seen := change.bucket) and seen != SeenBucket.of(buckets[seen.path]):
+                    raise ChangedError(f"The bucket {seen.path} was changed or removed meanwhile.", "Try again.")
                 if change.note:
                     change.note.check({note.mark for note in notes[change.note.depends_on]})
                 edit = _decide(transaction, change, status, now, no_holder)

@@ -185,7 +185,7 @@ class Recorder:
         async with self.link.recording, self._locked(TakeHeadLock(self.link.caller, is_rehearsal=True)) as lock:
             return await work(CatalogTransaction(self, lock))
 
-    async def settle(self) -> None:
+    async def resolve_failed_writes(self) -> None:
         """On a server, complete or bury any write that has failed, so that it cannot take effect later.
 
         Every transaction does that. Call this before an operation that may find nothing to commit.

@@ -122,6 +122,8 @@ class DeviceReport(Message, frozen=True, array_like=True):
     """
     acknowledged: bool = False
     """Whether the owner has accepted the loss of its newest catalog, so that readers wait for no offline member."""
+    is_outside_cluster: bool = False
+    """Whether this node is a server in a cluster, and the device has never been one, like a laptop."""
 
 
 class FindReleased(Request["ReleasedFound"], frozen=True, array_like=True):

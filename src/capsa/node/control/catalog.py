@@ -251,6 +251,10 @@ class CatalogHandlers(Component):
             ballot, heads = await self._prepare(message.failures, may_be_known=True)
             begin(_Transaction(needs_quorum, ballot, message.failures))
             return heads
+        if not needs_quorum and (own := self._offers.undecided) and own.head == self._rounds.vote.proposal.head:
+            # The other of two servers may have shown this head to a program, so it must not be superseded. No later
+            # commit is chosen yet, because this server would have accepted that one.
+            await self._rounds.learn((own.head,))
         begin(_Transaction(needs_quorum))
         return await self._rounds.read_heads() if needs_quorum else self._members.own_heads()
 
@@ -481,6 +485,7 @@ class CatalogHandlers(Component):
             given_up=self._members.has_given_up(device),
             newest_merged=bool(self._members.merged_among(head for head in newest_heads if head.device == device)),
             acknowledged=any(head.digest in acknowledged for head in newest_heads if head.device == device),
+            is_outside_cluster=self._servers.is_outside_cluster(self._members.home_of(device)),
         ), ()
 
     def _parse_head(self, signed: bytes) -> Head:

@@ -48,6 +48,7 @@ class PutHandlers(Component):
         self._claims = self._state.claims
         self._members = peers.members
         self._servers = peers.servers
+        self._clocks = peers.clocks
         self._liveness = peers.liveness
         self._gossiper = peers.gossiper
         self._sender = replication.sender
@@ -199,7 +200,8 @@ class PutHandlers(Component):
     async def _check_upload_rules(self, session: Session, message: CheckUploadRules, payload: memoryview) -> Answer:
         servers = self._servers
         needs_quorum = servers.needs_quorum(Caller.PROGRAM, is_write=True)
-        return UploadRules(needs_holder=needs_quorum and bool(servers.others(servers.listed()))), ()
+        needs_holder = needs_quorum and bool(servers.others(servers.listed()))
+        return UploadRules(needs_holder, await self._clocks.find_lead()), ()
 
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
         part = self._parse_own_part(message.part)

@@ -115,7 +115,7 @@ class Rounds(Component):
         heads = self._members.own_heads()
         if self._is_on_quorum(self._own_sequences(), listed):
             await self._members.save()
-        elif await self.complete_round() == listed:
+        elif await self.complete_round() == listed and self._servers.may_confirm(listed):
             await self._servers.confirm(listed)
         return heads
 

@@ -94,6 +94,16 @@ class Servers(Component):
             return 0
         return max(len({*listed.hosts, self._config.node}), len(self.confirmed.hosts))
 
+    def _established_size(self) -> int:
+        """Return `size` without a third server that has not been on together with the other two yet."""
+        clustered = sum(bool(role and role.is_server and role.is_clustered) for role in self.roles().values())
+        return self.size() and (len(self.confirmed.hosts) or clustered)
+
+    def is_outside_cluster(self, node: NodeId) -> bool:
+        """Whether this computer is in a cluster in which another of the owner's computers has never been a server."""
+        role = self.roles().get(node)
+        return role is not None and not (role.is_server or role.is_clustered) and self.size() > 0
+
     def _is_server(self) -> bool:
         # Invalid settings may lack the line that makes this computer a server.
         role = self.roles().get(self._config.node) if self._config.settings_error else None
@@ -101,8 +111,11 @@ class Servers(Component):
 
     def needs_quorum(self, caller: Caller, *, is_write: bool) -> bool:
         """Whether a request to this node must reach a majority of the hosts."""
+        size = self._established_size() if caller is Caller.OWNER else self.size()
+        # One of two servers reads by itself only because it has every write, which a restored one may lack.
+        is_write = is_write or self._config.node in self.restored
         consistency = self._config.consistency
-        return self._may_be_in_unknown_cluster() or needs_quorum(consistency, self.size(), caller, is_write=is_write)
+        return self._may_be_in_unknown_cluster() or needs_quorum(consistency, size, caller, is_write=is_write)
 
     def _may_be_in_unknown_cluster(self) -> bool:
         """Whether this server has joined a network, but knows neither its nodes nor any of the owner's files."""
@@ -181,7 +194,8 @@ class Servers(Component):
             return NoQuorumError(message, advise_on_eventual_consistency())
         present = self._with_self(answering).intersection(listed.hosts)
         silent, restored = self._name(set(listed.hosts) - present), self._name(self.restored & present)
-        message = describe_missing_quorum(silent, restored, is_first=not self.confirmed.hosts)
+        is_pair = not self.needs_quorum(Caller.OWNER, is_write=True)
+        message = describe_missing_quorum(silent, restored, is_first=not self.confirmed.hosts, is_pair=is_pair)
         return NoQuorumError(message, advise_on_missing_quorum())
 
     def _name(self, hosts: Iterable[bytes]) -> str:
@@ -198,12 +212,20 @@ class Servers(Component):
         online = self.online(listed)
         if self._config.node in self.restored:
             return self.are_all(online, listed)
-        if listed == self.confirmed or not self.are_quorum(online, listed):
+        if listed == self.confirmed or not (self.are_quorum(online, listed) and self.may_confirm(listed)):
             return False
         if self._config.consistency is Consistency.QUORUM or self.size():
             return True
         # A cluster of release 0.6.0 keeps its ways until all its hosts are upgraded.
         return listed.can_vote and len(listed.hosts) > 1 and not self.find_outdated()
+
+    def may_confirm(self, listed: HostSet) -> bool:
+        """Whether a quorum is enough to confirm these hosts.
+
+        Three confirmed servers make even the owner wait for a majority, so they must all be on together first.
+        """
+        is_first_third = listed.can_vote and len(self.confirmed.hosts) <= 2 < len(listed.hosts)
+        return not is_first_third or self.are_all(self.online(listed), listed)
 
     async def hear(self, node: NodeId, message: ExchangeHeads) -> None:
         """Take in what another host says about itself and about the hosts."""
@@ -223,8 +245,9 @@ class Servers(Component):
             await self._features.tell(is_clustered=True)
 
     async def _begin_taking_part(self, confirmed: HostSet) -> None:
-        if self.confirmed == NO_HOSTS and self._config.node in confirmed.hosts:
-            # The others have counted on this host, so it may have lost its `state.db`.
+        has_missed_votes = confirmed.can_vote and not self.confirmed.can_vote
+        if (self.confirmed == NO_HOSTS or has_missed_votes) and self._config.node in confirmed.hosts:
+            # The others have counted on this host, so its `state.db` may be lost, or be from before the upgrade.
             self._note_restored()
             await self._on_disk(self._state.set_value, _FILES, b"lost")
         else:

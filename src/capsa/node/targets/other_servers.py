@@ -54,14 +54,16 @@ class OtherServers(Component):
     # --- who they are
 
     def nodes(self) -> set[NodeId]:
-        """Return the servers whose data goes to this computer's targets; none if this computer is no server.
+        """Return the servers whose data goes to this computer's targets; none if this computer was never a server.
 
         A former server stays included until it is revoked, because its catalog has objects and removals of the cluster.
         A host with release 0.6.0 announces no role, and is included if the quorum counts it. Servers that were lost and
         recovered onto this computer are left to `RecoveredComputers`.
         """
         roles, here = self._servers.roles(), self._config.node
-        if not (self._config.is_server or ((own := roles.get(here)) is not None and own.is_server)):
+        if not (
+            self._config.is_server or ((own := roles.get(here)) is not None and (own.is_server or own.is_clustered))
+        ):
             return set()
         hosts = self._servers.others(self._servers.listed())
         servers = {

@@ -379,8 +379,12 @@ def check_quorum(fault: str, exempt_hosts: Sequence[str], unupgraded_hosts: Sequ
     """
     findings = [Finding("quorum", Level.ERROR, fault, advise_on_missing_quorum())] if fault else []
     if exempt_hosts:
-        message = f"Reads may be stale, because some of your hosts require a quorum, but not {listed(exempt_hosts)}."
-        advice = 'Set consistency = "quorum" in capsa.toml there, and restart the node.'
+        message = (
+            "Reads may be stale, and two hosts can both win a conditional write, because some of your hosts require a "
+            f"quorum, but not {listed(exempt_hosts)}."
+        )
+        change = 'Set consistency = "quorum" in' if unupgraded_hosts else 'Remove consistency = "eventual" from'
+        advice = f"{change} capsa.toml there, and restart the node."
         findings.append(Finding("consistency", Level.WARNING, message, advice))
     if unupgraded_hosts:
         message = (
