@@ -16,7 +16,7 @@ from capsa.client.waits import WaitWatcher
 from capsa.core.batches import unpack
 from capsa.core.catalog.chains import TellChain
 from capsa.core.catalog.entries import Entry
-from capsa.core.control.catalog import Gather, Gathered
+from capsa.core.control.catalog import DescribeDevice, Gather, Gathered
 from capsa.core.control.commands import COMMIT_REQUESTS, Fetch, FetchSeveral, Heads, PairSession
 from capsa.core.control.packs import CheckFormats
 from capsa.core.control.status import DescribeStanding
@@ -33,7 +33,7 @@ PATIENCE_SECONDS = 30.0
 ANSWER_SECONDS = 600.0
 """The timeout for a request to a node that transfers nothing. It is long, as a commit may wait for several holders."""
 _RETRY_SECONDS = 0.2
-_QUESTIONS: Final = frozenset((Fetch, Heads, TellChain, CheckFormats, DescribeStanding))
+_QUESTIONS: Final = frozenset((Fetch, Gather, Heads, TellChain, CheckFormats, DescribeDevice, DescribeStanding))
 """The request types that bypass the socket if the node runs in the same event loop.
 
 They are frequent, have no payload, change no session state, and may be cancelled.

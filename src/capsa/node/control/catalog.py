@@ -60,6 +60,16 @@ class _Transaction(Struct, frozen=True):
     failures: int = 0
 
 
+class _ChainPosition(Struct, frozen=True):
+    """Where this node's chain of catalog heads ends."""
+
+    device: NodeId
+    floor: int
+    """The sequence number that the next head must exceed."""
+    newest: bytes
+    """The digest of the newest head; empty if there is none."""
+
+
 class HeadLock:
     """A lock that lets one command at a time sign this node's next catalog head. It ends with the command's session."""
 
@@ -206,23 +216,18 @@ class CatalogHandlers(Component):
             await self._gossiper.catch_up()
             self._transaction = None
             await self._publish_undecided()
+            # The number is drawn first, because the other servers wait for all that happens during the transaction.
+            position = self._own_position()
+            sequence, pages = await self._number_next_head(position)
             needs_quorum = self._servers.needs_quorum(message.caller, is_write=True)
             known = await self._begin_transaction(session, message, needs_quorum=needs_quorum)
             missing = await self._find_missing_heads()
+            if (latest := self._own_position()) != position:
+                sequence, pages = await self._number_next_head(latest)
         except BaseException:
             self.closed(session)
             raise
         heads, last = fitting_heads(known)
-        device = self._members.chain.own.device
-        floor, key = self._members.floor(device), sequence_key(device, self._config.node)
-        if device != self._config.node:
-            floor = max(floor, first_number(device))
-        own = [head.digest for head, _ in self._members.own_newest() if head.device == device]
-
-        def prepare() -> tuple[int, PageStatus]:
-            return self._state.next_number(key, floor), self._state.claims.check_pages(own[0] if own else b"")
-
-        sequence, pages = await self._on_disk(self._state.database.write, prepare)
         return c.HeadLockTaken(
             sequence,
             tuple(head.signed for head in heads),
@@ -238,6 +243,23 @@ class CatalogHandlers(Component):
             needs_quorum=needs_quorum,
             missing=missing,
         ), ()
+
+    def _own_position(self) -> _ChainPosition:
+        device = self._members.chain.own.device
+        floor = self._members.floor(device)
+        if device != self._config.node:
+            floor = max(floor, first_number(device))
+        newest = (head.digest for head, _ in self._members.own_newest() if head.device == device)
+        return _ChainPosition(device, floor, next(newest, b""))
+
+    async def _number_next_head(self, position: _ChainPosition) -> tuple[int, PageStatus]:
+        """Durably reserve the sequence number of the next head, and find out which old catalog pages it can release."""
+        key = sequence_key(position.device, self._config.node)
+
+        def reserve() -> tuple[int, PageStatus]:
+            return self._state.next_number(key, position.floor), self._state.claims.check_pages(position.newest)
+
+        return await self._on_disk(self._state.database.write, reserve)
 
     async def _begin_transaction(self, session: Session, message: c.TakeHeadLock, *, needs_quorum: bool) -> list[Head]:
         """Decide how the next commit is published, and return the catalog heads on which it builds."""
@@ -337,7 +359,6 @@ class CatalogHandlers(Component):
 
         async def tell_hosts() -> int:
             await self._rounds.publish(head)
-            self._proposer.end_turn()
             return await self._rounds.count_copies(head, wanted=self._members.copy_rule(self._config.owner).usual)
 
         async with flat_task_group() as group:
@@ -403,6 +424,9 @@ class CatalogHandlers(Component):
             if (head := self._parse_head(request.head)).device != self._members.chain.own.device:
                 await offers.withdraw(request)
                 return
+            if self.publishing:
+                # The vote is over, so the next server need not wait for this one's disk.
+                self._proposer.end_turn()
             with suppress_and_log(CapsaError, reason="The head stays undecided, and the next request tries again."):
                 try:
                     await self._commit_head(head, request)
