@@ -30,7 +30,6 @@ _DEFAULT_SETTINGS: Final = HomeSettings(
     # With port 0, the system picks free ports, so nothing clashes with the user's own node or with another cluster.
     listen=("tcp://127.0.0.1:0",),
     http="127.0.0.1:0",
-    consistency="quorum",
     notify=False,
     pause_on_metered=False,
     pause_on_battery=0,
