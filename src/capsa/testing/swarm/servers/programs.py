@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
@@ -35,6 +36,8 @@ BUCKET: Final = "quorum"
 _KEY: Final = AccessKey("app", LOCAL_ID_PREFIX + "APP", "secret", BUCKET, frozenset(Right))
 _FIRST_PART_SIZE: Final = 70_000
 _SHOWN_MAX: Final = 12
+_PAUSE_SECONDS: Final = 0.0001
+"""The time between two requests of a program. Without it, they would count as concurrent, and could have any order."""
 
 type Value = int | None
 """The size of an object, which no two writes share; `ABSENT` if there is no such object."""
@@ -67,8 +70,7 @@ class Programs:
         began, outcome = loop_time(), await self.ask(home, look)
         if not isinstance(outcome, tuple):
             return None
-        self._histories[name].append(request := Request(began, loop_time(), expects=outcome[0], note=home))
-        return request
+        return await self._record(name, Request(began, loop_time(), expects=outcome[0], note=home))
 
     async def write(self, home: str, name: str, expects: object = ANY) -> Request:
         """Store an object as S3 does, if it has the expected value."""
@@ -163,8 +165,12 @@ class Programs:
                 answer = Answer.NONE
             case _:
                 answer = Answer.FAILED
-        self._histories[name].append(request := Request(began, loop_time(), expects, stores, answer, home))
         self._done[f"{'plain' if expects is ANY else 'conditional'} change: {answer.name.lower()}"] += 1
+        return await self._record(name, Request(began, loop_time(), expects, stores, answer, home))
+
+    async def _record(self, name: str, request: Request) -> Request:
+        self._histories[name].append(request)
+        await asyncio.sleep(_PAUSE_SECONDS)
         return request
 
     async def ask[T](self, home: str, work: Callable[[ObjectView], Awaitable[T]]) -> T | CapsaError | None:

@@ -9,7 +9,10 @@ from functools import partial
 from typing import Final
 
 from capsa.api.members.revoke import revoke
+from capsa.core.catalog.chains import TellChain
+from capsa.core.control.commands import PublishHead
 from capsa.core.ids import format_id
+from capsa.core.messages import Message
 from capsa.errors import NotFoundError
 from capsa.runtime import TaskGroup
 from capsa.testing.linearizability import ABSENT
@@ -26,9 +29,29 @@ _LOCK: Final = f"{BUCKET}/lock"
 _RIVALS: Final = 2
 _COMMIT_SECONDS: Final = 0.1
 """About how long the request of a program takes on a healthy cluster."""
+_VOTE_SECONDS: Final = 0.005
+"""About how long a healthy cluster takes to choose a proposal."""
+_STEPS_OF_VOTE: Final = (TellChain, PublishHead, PublishHead)
+"""The requests that a writer sends when it has won its ballot, and when it proposes its commit."""
 _CLOCK_JUMP_SECONDS: Final = 3600.0
 _EVENT_SECONDS: Final = (0.0, 0.0, 1.0, 8.0, 30.0)
 """The choices for the time between two events. Most are too short for the hosts to notice the first event."""
+
+
+class _RequestWatcher:
+    """A `CommandObserver` that notices when a command on one host sends a request of a given type."""
+
+    def __init__(self, home: str, request: type[Message]) -> None:
+        self._home = home
+        self._request = request
+        self.seen = asyncio.Event()
+
+    def asked(self, home: str, message: Message) -> None:
+        if home == self._home and isinstance(message, self._request):
+            self.seen.set()
+
+    def answered(self, home: str, message: Message, answer: Message) -> None:
+        """Ignore the answers."""
 
 
 class QuorumTrial:
@@ -67,6 +90,7 @@ class QuorumTrial:
                 for home in servers.sick:
                     servers.end_disk_fault(home)
         await self._heal()
+        await servers.settle()
         for home in self._hosts:
             for name in (_PLAIN, _COUNTER, _LOCK):
                 is_read = await self._programs.read(home, name)
@@ -101,21 +125,36 @@ class QuorumTrial:
                 await self._cut_in_commit(home)
 
     async def _cut_in_commit(self, home: str) -> None:
-        """Let a write fail at a random step, change its name on another host, and reconnect the first host."""
+        """Cut a host of a healed cluster off in a write, change the same name on another host, and reconnect.
+
+        The hosts are reconnected either in the middle of the second commit, or after both requests have ended.
+        """
         servers, programs = self._servers, self._programs
-        servers.split()
-        await servers.settle()
+        other = self._rng.choice([one for one in self._hosts if one != home])
+        is_brief = self._rng.choice((False, True))
+        await self._heal()
         await programs.delete(home, _PLAIN)
         async with TaskGroup() as group:
-            group.create_task(programs.write(home, _PLAIN))
-            await asyncio.sleep(self._rng.uniform(0.0, _COMMIT_SECONDS))
+            await self._write_until_vote(group, home)
             servers.split(home)
-        other = self._rng.choice([one for one in self._hosts if one != home])
-        await self._rng.choice((programs.delete, programs.delete, programs.write))(other, _PLAIN)
-        servers.split()
+            if is_brief:
+                await self._write_until_vote(group, other)
+                servers.split()
+        if not is_brief:
+            await self._rng.choice((programs.delete, programs.delete, programs.write))(other, _PLAIN)
+            servers.split()
         await servers.settle()
         await programs.write(home, _COUNTER)
         await programs.read(other, _PLAIN)
+
+    async def _write_until_vote(self, group: TaskGroup, home: str) -> None:
+        """Begin a conditional write, and return at a random moment of the vote on it, or when it has ended."""
+        watcher = self._servers.observer = _RequestWatcher(home, self._rng.choice(_STEPS_OF_VOTE))
+        writing = group.create_task(self._programs.write(home, _PLAIN, ABSENT))
+        writing.add_done_callback(lambda _: watcher.seen.set())
+        await watcher.seen.wait()
+        self._servers.observer = None
+        await asyncio.sleep(self._rng.choice((0.0, self._rng.uniform(0.0, _VOTE_SECONDS))))
 
     async def _restore(self, home: str) -> None:
         """Give a host the data directory that it had before the first request."""
@@ -147,7 +186,6 @@ class QuorumTrial:
         for home in self._hosts:
             if not servers.host(home).running:
                 servers.start(home)
-        await servers.settle()
         await servers.settle()
 
     def _begin_requests(self, group: TaskGroup) -> None:
