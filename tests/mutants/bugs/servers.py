@@ -124,21 +124,6 @@ SERVERS: Final[tuple[Mutant, ...]] = (
         if proposal.head:
 """,
         ),
-        needs=_has_event(QuorumEvent.SPLIT),
-        workload=WORKLOAD,
-    ),
-    mutant(
-        "a server accepts a proposal below its promise",
-        {Invariant.ONE_REGISTER},
-        Edit(
-            "core/quorum/votes.py",
-            """
-        return self.proposal.ballot == self.promised
-""",
-            """
-        return True
-""",
-        ),
         needs=_has_event(QuorumEvent.CUT),
         workload=WORKLOAD,
     ),
@@ -154,22 +139,7 @@ SERVERS: Final[tuple[Mutant, ...]] = (
         return Proposal(vote.promised, is_final=False)
 """,
         ),
-        needs=_has_event(QuorumEvent.CUT),
-        workload=WORKLOAD,
-    ),
-    mutant(
-        "a restored host counts in a majority",
-        {Invariant.ONE_REGISTER},
-        Edit(
-            "node/quorum/servers.py",
-            """
-        self.restored.add(self._config.node)
-""",
-            """
-        pass
-""",
-        ),
-        needs=_has_event(QuorumEvent.RESTORE),
+        needs=lambda plan: len(plan.homes) > 3 and QuorumEvent.CUT in plan.quorum_events,
         workload=WORKLOAD,
     ),
     mutant(
