@@ -26,7 +26,7 @@ from capsa.testing.swarm.cluster import FAULT_TIMING, HEALED_TIMING, Cluster
 from capsa.testing.swarm.contents import CANARY
 from capsa.testing.swarm.coverage import Coverage, RareEvent
 from capsa.testing.swarm.owners import Owners
-from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.violations import TASKS_MAX, Invariant, violated
 from capsa.testing.world.inspection import Holding, holdings
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.members import SimulatedClient
@@ -36,8 +36,6 @@ HEALING_SECONDS: Final = 900.0
 """The simulated time within which all copies must be restored after the faults have ended."""
 DETECTION_SECONDS: Final = 120.0
 """The simulated time within which an owner's node must notice that copies are lost or offline."""
-TASKS_MAX: Final = 63
-"""The maximum number of asyncio tasks of an idle node with eight peers."""
 _POLL_SECONDS: Final = 5.0
 _IDLE_LOOKS: Final = 12
 _NEWCOMER: Final = "anew"

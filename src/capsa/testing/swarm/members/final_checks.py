@@ -13,14 +13,12 @@ from capsa.testing.swarm.members.files import Files
 from capsa.testing.swarm.members.oracle import Oracle
 from capsa.testing.swarm.members.watched import until
 from capsa.testing.swarm.promises import Promise
-from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.violations import TASKS_MAX, Invariant, violated
 from capsa.testing.world.members import PEER_PORT
 
 AGREEING_SECONDS: Final = 180.0
 """The simulated time within which all members must connect and agree on the membership."""
 REPAIR_SECONDS: Final = 900.0
-TASKS_MAX: Final = 63
-"""The maximum number of asyncio tasks of an idle node with nine peers."""
 _TRYING_SECONDS: Final = 15.0
 _SIZE: Final = 5_000
 _BESIDE_ABSENT: Final = 2
