@@ -29,6 +29,7 @@ from capsa.core.control.status import Status
 from capsa.core.health.files import Safety, Situation, judge_files
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
+from capsa.node.state.claims import ClaimRecords
 from capsa.node.store.refill import Refiller
 from capsa.testing.swarm.servers import cluster as servers_cluster
 from capsa.testing.swarm.servers.cluster import Servers, ask_everything
@@ -134,6 +135,27 @@ def test_a_removal_while_the_writer_is_off_blames_no_disk(in_cluster):
         assert (answers.safety, [file.key for file in answers.listed]) == (Safety.SAFE, ["keep"])
 
     in_cluster(story)
+
+
+@pytest.mark.gate
+def test_a_writer_that_missed_a_removal_learns_of_it_when_it_repairs_the_file(in_cluster, monkeypatch):
+    async def story(servers, grid):
+        def skip_writer(records, note, nodes, release=ClaimRecords.release):
+            release(records, note, [node for node in nodes if node != grid.members["n1"].device.node])
+
+        await grid.put("n1", {"old": b"old"})
+        await servers.catch_up()
+        proof = await servers.command("n1", lambda home: find_holders(home, "old", None))
+        [holder] = [one.name for one in proof.holders if not one.here]
+        monkeypatch.setattr(ClaimRecords, "release", skip_writer)
+        await servers.command(holder, lambda home: remove(home, "old", version=None, recursive=False, expected=None))
+        await asyncio.sleep(1)
+        await grid.cut_power(holder)
+        await servers.settle()
+        answers = await agreed(servers)
+        assert (answers.listed, answers.short, answers.must_wait) == ((), (), False)
+
+    in_cluster(story, copies=1, repairs_soon=True)
 
 
 @pytest.mark.gate

@@ -16,7 +16,7 @@ from weakref import WeakValueDictionary
 
 from capsa.core.batches import BlockBatch, batched
 from capsa.core.claims import ClaimPart, check_receipt
-from capsa.core.copies.holder_status import bits_of
+from capsa.core.copies.holder_status import bits_of, indexes_of
 from capsa.core.copies.plan import Need, Plan, plan
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Claim, GetPart
@@ -91,6 +91,11 @@ class Delivery:
     def holders(self) -> set[NodeId]:
         """Return the nodes that gave a receipt for anything."""
         return {node for node, held in self.held.items() if held}
+
+    def find_unconfirmed(self) -> dict[NodeId, set[int]]:
+        """Return the nodes that accepted blocks and then signed no receipt for them, with those blocks' indexes."""
+        nodes = (node for node, error in self.errors.items() if isinstance(error, ProtocolError) and node in self.asked)
+        return {node: set(indexes_of(self.asked[node] & ~self.held[node])) for node in nodes}
 
     def answers(self) -> dict[NodeId, HeldBlocks]:
         """Return the blocks that each node was asked to hold and those it confirmed, for `Survey.record`."""

@@ -30,6 +30,7 @@ from capsa.node.blocks.sender import BackoffList, BlockSender
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
 from capsa.node.copies.inheritance import Inheritance
+from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.survey import Survey
 from capsa.node.copies.zones import ZoneWatch
 from capsa.node.peer_stack import PeerStack
@@ -56,6 +57,7 @@ class Replicator(Component):
         sender: CopySender,
         inheritance: Inheritance,
         zones: ZoneWatch,
+        releases: PendingReleases,
     ) -> None:
         super().__init__(context)
         self._copies = self._state.copies
@@ -68,6 +70,7 @@ class Replicator(Component):
         self._survey = survey
         self._sender = sender
         self._inheritance = inheritance
+        self._releases = releases
         self._zones = zones
         zones.on_found = self.wake
         self._worker = PeriodicWorker(
@@ -289,6 +292,9 @@ class Replicator(Component):
             asked = await self._collect_receipts(delivery, claims, counting, offloaded, receivers)
         finally:
             self._deliveries.pop(digest, None)
+        if not is_for_write:
+            # A node confirms no block of a claim that another of the owner's computers has released.
+            await self._releases.learn(part, delivery.find_unconfirmed())
         copies = await self._survey.record(digest, delivery.answers())
         if offloaded and await self._drop_like_their_files(part, copies):
             copies = await self._survey.record(digest, {})

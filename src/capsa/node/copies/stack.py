@@ -53,7 +53,16 @@ class ReplicationStack:
         self.inheritance = inheritance = Inheritance(context, peers, survey, fetcher, copy_sender, self.releases)
         self.zones = ZoneWatch(context, peers, placement)
         self.replicator = Replicator(
-            context, peers, placement, sender, self.arrivals, survey, copy_sender, inheritance, self.zones
+            context,
+            peers,
+            placement,
+            sender,
+            self.arrivals,
+            survey,
+            copy_sender,
+            inheritance,
+            self.zones,
+            self.releases,
         )
         self.inheritance_search = InheritanceSearch(context, peers, inheritance, self.replicator)
         self.replicator.awaits_offline_nodes = self.inheritance_search.awaits_offline_nodes
