@@ -129,7 +129,7 @@ async def test_a_commit_keeps_the_last_saved_head_of_a_device_whose_newer_heads_
     await told(members, head)
     own_head = ann.head(ann.network.config("ann").device, 1)
 
-    async def fail_to_save(learned):
+    async def fail_to_save(learned, values):
         if learned.heads[-1].sequence == 20:
             await members.publish(own_head, (), (), PageChange(b"", True, (), ()))
         raise NoSpaceError("The data directory's disk is full.")
