@@ -73,6 +73,9 @@ def test_a_folder_is_shared_as_it_is_then(network: Network, tmp_path: Path) -> N
     [file] = run_well(ann, "share", f"{folder}/old/land").documents
     assert run(eve, "ls", file["cap"]).code == 7
 
+    # Later tests empty the bin of this home, which fails while a cap still reads a removed file.
+    run_well(ann, "rm", "--from-snapshots", f"{folder}/sea")
+
 
 @pytest.mark.parametrize("name", ["share", "history"])
 def test_what_is_not_stored_is_not_found(network: Network, name: str) -> None:
