@@ -71,6 +71,8 @@ class ServersSimulation:
         self._programs_rng = seeded_rng(plan.seed, "writes of programs")
         self._seen = set[bytes]()
         """The ids of the versions that a later writer of their path has seen, or whose conflict was acknowledged."""
+        self._possibly_seen = set[bytes]()
+        """The ids of the versions that became readable during a later write, either before or after its commit."""
 
     async def run(self) -> None:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
@@ -102,9 +104,7 @@ class ServersSimulation:
             await self._shared_key.check(is_healed=True)
         if answers.safety not in (Safety.SAFE, Safety.EMPTY) or answers.must_wait or not answers.is_verified:
             violated(Invariant.GREEN_IN_THE_END, repr(answers))
-        expected = await servers.command(servers.homes[0], self._expect_conflicts)
-        if (found := [file.key for file in answers.listed if file.conflict]) != expected:
-            violated(Invariant.CONFLICTS_TOLD, f"{found} are in conflict, not {expected}")
+        await servers.command(servers.homes[0], partial(self._check_conflicts, answers))
         if self._plan.quorum_events:
             await QuorumTrial(servers, self._done).run(self._plan.quorum_events)
         if self._plan.growth_events:
@@ -144,6 +144,9 @@ class ServersSimulation:
         if action.kind is ActionKind.PUT:
             self._seen.update(one.id for one in (await contents.look_up(action.path)).versions)
             await self._put(action, connection)
+            if contents.gaps:
+                view = await (await connection.contents()).look_up(action.path)
+                self._possibly_seen.update(one.id for one in view.versions if one.dot.device in contents.gaps)
         elif action.kind is ActionKind.REMOVE:
             await remove(connection, action.path, version=None, recursive=False, expected=None)
         elif action.kind is ActionKind.ACKNOWLEDGE:
@@ -207,9 +210,15 @@ class ServersSimulation:
             if written.isdisjoint(one.id for one in view.versions):
                 violated(Invariant.READS_BACK, f"a node with a bad disk does not show the write on {action.home}")
 
-    async def _expect_conflicts(self, connection: CommandContext) -> list[str]:
-        views = (await connection.contents()).scan()
-        return [view.path async for view in views if any(one.id not in self._seen for one in view.versions[1:])]
+    async def _check_conflicts(self, answers: Answers, connection: CommandContext) -> None:
+        """Check that exactly those paths are in conflict that have an older version which no writer has seen."""
+        reported = {file.key for file in answers.listed if file.conflict}
+        async for view in (await connection.contents()).scan():
+            unseen = {one.id for one in view.versions[1:]} - self._seen
+            if view.path in reported and not unseen:
+                violated(Invariant.CONFLICTS_TOLD, f"{view.path} is reported as a conflict, but has none")
+            if view.path not in reported and unseen - self._possibly_seen:
+                violated(Invariant.CONFLICTS_TOLD, f"the conflict of {view.path} is not reported")
 
     async def _compare(self) -> list[Answers]:
         """Check that the nodes in each network partition agree on files and health; return one report for each."""
