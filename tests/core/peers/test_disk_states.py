@@ -14,9 +14,9 @@ STATES = {"s": DiskState.SLOW, "h": DiskState.HUNG}
     [
         (0, False, DiskState.HUNG),
         (0, True, DiskState.HUNG),
-        (5, False, DiskState.SLOW),
-        (6, False, DiskState.WORKING),
-        (6, True, DiskState.SLOW),
+        (6, False, DiskState.SLOW),
+        (7, False, DiskState.WORKING),
+        (7, True, DiskState.SLOW),
     ],
 )
 def test_a_busy_disk_is_judged_by_its_progress(finished_jobs, was_slow, state):

@@ -31,7 +31,9 @@ def judge_busy_disk(*, finished_jobs: int, seconds: float, slow_seconds: float, 
     """
     if not finished_jobs:
         return DiskState.HUNG
-    return DiskState.SLOW if was_slow or seconds / finished_jobs >= slow_seconds else DiskState.WORKING
+    # The first job may have begun long before, so only the others prove any speed.
+    has_quick_job = (finished_jobs - 1) * slow_seconds > seconds
+    return DiskState.WORKING if has_quick_job and not was_slow else DiskState.SLOW
 
 
 def find_passed_over(states: Mapping[NodeId, DiskState], takers: Set[NodeId], *, is_for_write: bool) -> set[NodeId]:
