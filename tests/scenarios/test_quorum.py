@@ -233,15 +233,19 @@ def test_all_hosts_warn_of_a_host_without_the_setting(with_quorum):
 
 
 @pytest.mark.full
-def test_the_first_quorum_waits_for_a_host_that_may_have_earlier_writes(with_quorum):
+def test_the_first_quorum_waits_for_a_server_that_may_have_earlier_writes(with_quorum):
     async def story(servers, grid):
+        await servers.stop("n3")
+        grid.change("n3", is_server=True)
+        servers.start("n3")
+        await servers.settle()
         servers.split("n3")
         await servers.settle()
         await grid.put("n3", {"a": b"only here"})
         for home in servers.homes:
             grid.change(home, consistency=Consistency.QUORUM)
         await servers.require_quorum()
-        with pytest.raises(NoQuorumError, match="all hosts must answer once"):
+        with pytest.raises(NoQuorumError, match="all hosts must be on together once"):
             await listed(servers, "n1")
         servers.split()
         await servers.settle()
