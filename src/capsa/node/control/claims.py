@@ -132,7 +132,7 @@ class ClaimHandlers(Component):
         elsewhere = {part.items[index].claim for index in message.elsewhere}
         if not message.listed:
             elsewhere &= lacking
-        elsewhere |= (without_local_copy := await self._offloader.follow(part, lacking | elsewhere))
+        elsewhere |= (followed := await self._offloader.follow(part, lacking | elsewhere))
         if damaged := lacking - elsewhere:
             lost = {block for block, _, item in part.blocks if item.claim in damaged}
             # Quarantining the missing blocks makes the repair job download them, like damaged blocks.
@@ -142,8 +142,9 @@ class ClaimHandlers(Component):
             await self._gossiper.catch_up()
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         durable = await replicate(part, elsewhere)
-        without_local_copy |= elsewhere & await self._replicator.claims_without_local_copy(part.digest)
-        if message.listed and (elsewhere := elsewhere - without_local_copy):
+        # A claim that has got its local copy back meanwhile is no longer among these, and `durable` counts that copy.
+        without_local_copy = elsewhere & await self._replicator.claims_without_local_copy(part.digest)
+        if message.listed and (elsewhere := elsewhere - followed - without_local_copy):
             # Unlike a snapshot's claims, these get a local copy again if they have too few remote copies.
             sizes = freed_sizes(part, elsewhere, self._config.page_size)
             await self._on_disk(self._offloaded.add, part.digest, sizes, self._liveness.holders())
