@@ -7,6 +7,9 @@ from contextlib import closing, contextmanager
 from http.client import HTTPConnection, HTTPSConnection
 from urllib.parse import urlsplit
 
+from msgspec.structs import replace
+
+from capsa.api.home.settings import read_settings, write_settings
 from tests.frontends.cli.inprocess import run_well
 from tests.frontends.cli.networks import until
 from tests.frontends.s3.conftest import Program, answer_of, up
@@ -47,8 +50,8 @@ class Host:
 class Hosts(list):
     """The hosts store1, store2 and so on, in a folder."""
 
-    def __init__(self, folder, s3):
-        self._folder, self._s3 = folder, s3
+    def __init__(self, folder, s3, are_servers=False):
+        self._folder, self._s3, self._are_servers = folder, s3, are_servers
 
     def add(self, *options):
         """Start one more host, and return what `init` or `recover` has printed."""
@@ -58,14 +61,16 @@ class Hosts(list):
             run_well(self[0].home, "kit", "--format", "text", "-o", str(kit))
         command = ("recover", "--kit", str(kit)) if self else ("init",)
         printed = run_well(host.home, *command, "--name", name, "--no-passphrase", *options).last
+        if self._are_servers:
+            write_settings(host.home, replace(read_settings(host.home), consistency="quorum"))
         self.append(host.up())
         return printed
 
 
 @contextmanager
-def cluster(folder, count, copies, s3="127.0.0.1:0"):
-    """Yield hosts that are all ready."""
-    hosts = Hosts(folder, s3)
+def cluster(folder, count, copies, s3="127.0.0.1:0", *, are_servers=False):
+    """Yield hosts that are all ready. S3 on loopback does not make them servers, which vote on their commits."""
+    hosts = Hosts(folder, s3, are_servers)
     try:
         hosts.add("--copies", str(copies))
         for _ in range(count - 1):

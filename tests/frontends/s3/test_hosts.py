@@ -171,7 +171,7 @@ def test_an_unfinished_multipart_upload_does_not_degrade_the_status(tmp_path):
 
 @pytest.mark.safety
 def test_an_upload_continues_on_any_host_through_a_kill_and_a_rolling_restart(tmp_path):
-    with cluster(tmp_path, 3, copies=1) as hosts:
+    with cluster(tmp_path, 3, copies=1, are_servers=True) as hosts:
         store_film(hosts[0], key := shared_key(hosts[0]))
         buckets = [Bucket(host.program(key).s3, "films") for host in hosts]
         upload = Upload(buckets[0], Metadata={"a": "b"}, Tagging="c=d")
@@ -197,7 +197,7 @@ def test_an_upload_continues_on_any_host_through_a_kill_and_a_rolling_restart(tm
 
 @pytest.mark.safety
 def test_simultaneous_completions_on_all_hosts_succeed_and_make_one_version(tmp_path):
-    with cluster(tmp_path, 3, copies=2) as hosts, ThreadPoolExecutor(3) as pool:
+    with cluster(tmp_path, 3, copies=2, are_servers=True) as hosts, ThreadPoolExecutor(3) as pool:
         store_film(hosts[0], key := shared_key(hosts[0]))
         buckets = [Bucket(host.program(key).s3, "films") for host in hosts]
         buckets[0].put_bucket_versioning(VersioningConfiguration={"Status": "Enabled"})
