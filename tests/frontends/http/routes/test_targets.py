@@ -108,7 +108,7 @@ async def test_bad_sectors_reach_the_metrics_and_the_banner_whose_buttons_work(s
     site.local("POST", f"{TARGETS}/sync", {"name": "USB", "check": True})
     assert await last_job(site, target["id"]) == ("done", "USB was repaired: 1 bad sector corrected.")
     async with capsa.AsyncClient(site.home) as client:
-        metrics = write_metrics(await client.figures())
+        metrics = write_metrics(await client.figures(), is_ready=True)
     assert f'capsa_target_corrected_sectors_total{{target="{target["id"]}",name="USB"}} 1\n' in metrics
 
     assert "Check the disks" not in buttons()
