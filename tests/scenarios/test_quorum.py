@@ -233,7 +233,7 @@ def test_all_hosts_warn_of_a_host_without_the_setting(with_quorum):
 
 
 @pytest.mark.full
-def test_the_first_quorum_waits_for_a_server_that_may_have_earlier_writes(with_quorum):
+def test_a_new_cluster_refuses_reads_until_a_cut_off_server_has_shared_its_earlier_writes(with_quorum):
     async def story(servers, grid):
         await servers.stop("n3")
         grid.change("n3", is_server=True)

@@ -170,8 +170,9 @@ def test_an_unfinished_multipart_upload_does_not_degrade_the_status(tmp_path):
 
 
 @pytest.mark.safety
-def test_an_upload_continues_on_any_host_through_a_kill_and_a_rolling_restart(tmp_path):
-    with cluster(tmp_path, 3, copies=1, are_servers=True) as hosts:
+@pytest.mark.parametrize("are_servers", [True, False], ids=["servers", "without a quorum"])
+def test_an_upload_continues_on_any_host_through_a_kill_and_a_rolling_restart(tmp_path, are_servers):
+    with cluster(tmp_path, 3, copies=1, are_servers=are_servers) as hosts:
         store_film(hosts[0], key := shared_key(hosts[0]))
         buckets = [Bucket(host.program(key).s3, "films") for host in hosts]
         upload = Upload(buckets[0], Metadata={"a": "b"}, Tagging="c=d")

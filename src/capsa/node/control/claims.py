@@ -142,7 +142,7 @@ class ClaimHandlers(Component):
             await self._gossiper.catch_up()
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         durable = await replicate(part, elsewhere)
-        # A claim that has got its local copy back meanwhile is no longer among these, and `durable` counts that copy.
+        # The blocks may be downloaded again during the replication. `durable` then counts the local copy itself.
         without_local_copy = elsewhere & await self._replicator.claims_without_local_copy(part.digest)
         if message.listed and (elsewhere := elsewhere - followed - without_local_copy):
             # Unlike a snapshot's claims, these get a local copy again if they have too few remote copies.

@@ -72,7 +72,10 @@ class ServersSimulation:
         self._seen = set[bytes]()
         """The ids of the versions that a later writer of their path has seen, or whose conflict was acknowledged."""
         self._possibly_seen = set[bytes]()
-        """The ids of the versions that became readable during a later write, either before or after its commit."""
+        """The ids of the versions that a later writer of their path may or may not have seen.
+
+        Their catalog was unreadable when that write began, and readable when it ended.
+        """
 
     async def run(self) -> None:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
@@ -211,14 +214,14 @@ class ServersSimulation:
                 violated(Invariant.READS_BACK, f"a node with a bad disk does not show the write on {action.home}")
 
     async def _check_conflicts(self, answers: Answers, connection: CommandContext) -> None:
-        """Check that exactly those paths are in conflict that have an older version which no writer has seen."""
+        """Check that a path is reported as a conflict exactly if a write has replaced a version without seeing it."""
+        views = (await connection.contents()).scan()
+        unseen = {view.path: {one.id for one in view.versions[1:]} - self._seen async for view in views}
+        required = {path for path, ids in unseen.items() if ids - self._possibly_seen}
+        allowed = {path for path, ids in unseen.items() if ids}
         reported = {file.key for file in answers.listed if file.conflict}
-        async for view in (await connection.contents()).scan():
-            unseen = {one.id for one in view.versions[1:]} - self._seen
-            if view.path in reported and not unseen:
-                violated(Invariant.CONFLICTS_TOLD, f"{view.path} is reported as a conflict, but has none")
-            if view.path not in reported and unseen - self._possibly_seen:
-                violated(Invariant.CONFLICTS_TOLD, f"the conflict of {view.path} is not reported")
+        if not required <= reported <= allowed:
+            violated(Invariant.CONFLICTS_TOLD, f"{sorted(reported)} are in conflict, not {sorted(required)}")
 
     async def _compare(self) -> list[Answers]:
         """Check that the nodes in each network partition agree on files and health; return one report for each."""
