@@ -98,7 +98,7 @@ class PeerStack:
         )
         self.links = links = Links(pool, members, config.timing, relays.addresses)
         self.disks = PeerDisks(pool, config.timing)
-        self.clocks = Clocks(context, members, links, self.disks, self._greet)
+        self.clocks = Clocks(context, members, links, self.disks, self._greet, self.other_servers)
         self.gossiper = gossiper = Gossiper(context, pool, members, links, self.disks)
         self.features = features = NodeFeatures(context, members, gossiper)
         self.servers = servers = Servers(context, pool, members, links, features)

@@ -29,11 +29,11 @@ def clocks(*, absent: set[NodeId] | None = None) -> Clocks:
         table=SimpleNamespace(absent=lambda: absent or set()),
     )
     context = stub_context(SimpleNamespace(owner=ME, timing=None), clock=SimpleNamespace(now=lambda: NOW))
-    return Clocks(context, members, links=None, disks=None, greet=None)
+    return Clocks(context, members, links=None, disks=None, greet=None, other_servers=set)
 
 
-def session(clock: float, *, admitted: bool = True) -> Session:
-    peer = Peer(NODE, None, admitted=admitted)
+def session(clock: float, *, admitted: bool = True, node: NodeId = NODE) -> Session:
+    peer = Peer(node, None, admitted=admitted)
     return cast(Session, SimpleNamespace(hello=Hello(1, clock, bytes(16)), peer=peer))
 
 
@@ -67,3 +67,31 @@ async def test_a_clock_that_is_no_number_is_passed_over(clock: float) -> None:
 
 async def test_an_owner_who_was_absent_for_long_is_not_waited_for() -> None:
     assert clocks(absent={NODE}).allowance(NOW) is Allowance.UNRETAINED
+
+
+@pytest.mark.parametrize(
+    ("ahead", "is_confirmed"),
+    [
+        ([], False),
+        ([60], True),
+        ([None], False),
+        ([60, None], True),
+        ([60, -86400], True),
+        ([-86400, -86400], False),
+        ([86400, None], False),
+        ([0, None, None], False),
+        ([0, 0, None], True),
+        ([0, 0, 86400, 86400], True),
+    ],
+)
+async def test_a_majority_of_the_servers_confirms_the_clock(ahead: list[int | None], is_confirmed: bool) -> None:
+    """The list has the seconds by which each other server is ahead, or None if it is silent. A laptop has no vote."""
+    servers = {NodeId(bytes([number]) * 32): seconds for number, seconds in enumerate(ahead)}
+    members = SimpleNamespace(roster=SimpleNamespace(owner_of=lambda node: ME))
+    context = stub_context(SimpleNamespace(owner=ME, timing=None), clock=SimpleNamespace(now=lambda: NOW))
+    one = Clocks(context, members, links=None, disks=None, greet=None, other_servers=lambda: set(servers))
+    one.on_connected(session(NOW))
+    for node, seconds in servers.items():
+        if seconds is not None:
+            one.on_connected(session(NOW + seconds, node=node))
+    assert one.is_confirmed_by_servers(NOW) is is_confirmed

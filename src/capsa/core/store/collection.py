@@ -81,6 +81,17 @@ def compute_allowance(observations: Iterable[Observation], *, owners: int) -> Al
     return Allowance.ALL if agrees else Allowance.NOTHING
 
 
+def is_confirmed_by_majority(observations: Iterable[Observation], *, others: int) -> bool:
+    """Whether the clocks of most of an owner's servers, including this one, are within an hour of ours.
+
+    `others` is the number of the other servers, and `observations` has at most one reading for each of them. A computer
+    without other servers cannot confirm its own clock.
+    """
+    fresh = (one for one in observations if 0 <= one.age_seconds <= FRESH_SECONDS)
+    agreeing = 1 + sum(abs(one.ahead_seconds) <= SKEW_SECONDS_MAX for one in fresh)
+    return others > 0 and 2 * agreeing > others + 1
+
+
 def compute_clock_lead(ahead: Sequence[float]) -> int:
     """Return by how many whole seconds our clock is ahead of more than half of the other clocks; 0 if it is not.
 

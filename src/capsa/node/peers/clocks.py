@@ -10,7 +10,13 @@ from msgspec import Struct
 
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.messages import Hello
-from capsa.core.store.collection import Allowance, Observation, compute_allowance, compute_clock_lead
+from capsa.core.store.collection import (
+    Allowance,
+    Observation,
+    compute_allowance,
+    compute_clock_lead,
+    is_confirmed_by_majority,
+)
 from capsa.errors import CapsaError
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
@@ -37,13 +43,20 @@ class Clocks(Component):
     """Tracks the clock times that peers report, to decide whether the local clock is safe for garbage collection."""
 
     def __init__(
-        self, context: NodeContext, members: Members, links: Links, disks: PeerDisks, greet: Callable[[Session], Hello]
+        self,
+        context: NodeContext,
+        members: Members,
+        links: Links,
+        disks: PeerDisks,
+        greet: Callable[[Session], Hello],
+        other_servers: Callable[[], set[NodeId]],
     ) -> None:
         super().__init__(context)
         self._members = members
         self._links = links
         self._disks = disks
         self._greet = greet
+        self._other_servers = other_servers
         self._readings: dict[NodeId, _ClockReading] = {}
         self._recheck_at = -math.inf
 
@@ -59,21 +72,23 @@ class Clocks(Component):
 
     def ahead(self) -> list[float]:
         """Return by how many seconds each node's clock is ahead of ours, by its last hello."""
-        return [one.ahead_seconds for one in self._observations(self._clock.now())]
+        return [one.ahead_seconds for one in self._observations(self._clock.now()).values()]
 
-    def _observations(self, now: float) -> list[Observation]:
+    def _observations(self, now: float) -> dict[NodeId, Observation]:
         passed = loop_time()
         self._readings = {node: reading for node, reading in self._readings.items() if self._owner_of(node) is not None}
-        return [
-            Observation(owner, reading.clock + (passed - reading.at) - now, passed - reading.at)
+        return {
+            node: Observation(owner, reading.clock + (passed - reading.at) - now, passed - reading.at)
             for node, reading in self._readings.items()
             if (owner := self._owner_of(node)) is not None
-        ]
+        }
 
     async def ask(self) -> None:
-        """Greet other owners' nodes that are connected once more, so that what is known of their clocks is fresh."""
-        nodes = [node for node in self._links.connected() if self._is_others(node)]
-        await concurrently(map(self._ask, nodes[:_ASKED_MAX]))
+        """Greet the connected servers and other owners' nodes once more, so that their clocks are freshly known."""
+        connected = [*self._links.connected()]
+        nodes = [node for node in connected if self._is_others(node)]
+        servers = sorted(self._other_servers().intersection(connected))
+        await concurrently(map(self._ask, [*nodes[:_ASKED_MAX], *servers]))
 
     async def find_lead(self) -> int:
         """Return by how many seconds the local clock is ahead of most connected nodes, including the owner's own."""
@@ -106,8 +121,21 @@ class Clocks(Component):
         """
         absent = self._members.table.absent()
         there = {self._owner_of(node) for node in self._members.others() if node not in absent}
-        observations = [one for one in self._observations(now) if one.owner != self._config.owner]
+        observations = [one for one in self._observations(now).values() if one.owner != self._config.owner]
         return compute_allowance(observations, owners=len(there - {None, self._config.owner}))
+
+    def has_other_servers(self) -> bool:
+        """Whether this computer is a server in a cluster, whose other servers can confirm its clock."""
+        return bool(self._other_servers())
+
+    def is_confirmed_by_servers(self, now: float) -> bool:
+        """Whether a majority of the owner's servers, counting this one, agree with the local time `now`.
+
+        Call `ask` first, because only fresh readings count. The result is false without other servers.
+        """
+        servers = self._other_servers()
+        observations = (one for node, one in self._observations(now).items() if node in servers)
+        return is_confirmed_by_majority(observations, others=len(servers))
 
     def _is_others(self, node: NodeId) -> bool:
         return self._owner_of(node) not in (None, self._config.owner)
