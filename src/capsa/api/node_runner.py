@@ -19,7 +19,7 @@ from capsa.api.health import notifications
 from capsa.api.health.event_log import log_lifecycle
 from capsa.api.home.addresses import advertised_addresses, listen_addresses, peer_addresses
 from capsa.api.home.folder import DataDirectory, home_folder
-from capsa.api.home.node_factory import make_node
+from capsa.api.home.node_factory import applies_lifecycle_rules, make_node
 from capsa.api.home.router import allowed_router, apply_option
 from capsa.api.home.running_node import IN_PROCESS_NODE, attempts, has_node
 from capsa.api.home.settings import HomeSettings, check_relay, read_settings
@@ -201,6 +201,9 @@ def _chores(root: Path, settings: HomeSettings, workers: Workers, supervisor: Su
     yield partial(chores.repeat, notifications.LOOK_S, alert, "no alert was sent", logging.WARNING)
     reconcile = partial(chores.reconcile_unattended, root, SystemClock(), supervisor.is_occupied)
     yield partial(chores.repeat, chores.RECONCILE_POLL_S, reconcile, "claims are not reconciled now")
+    if applies_lifecycle_rules(settings):
+        expire = chores.Expiry(root, SystemClock()).run_if_due
+        yield partial(chores.repeat, chores.EXPIRY_POLL_S, expire, "lifecycle rules are not applied now", logging.INFO)
     if size := SAMPLE_SIZE if settings.drill is None else settings.drill:
         share = (settings.repair_share or REPAIR_PERCENT) / 100
         drill = partial(chores.drill_if_due, root, SystemClock(), size, share, supervisor.is_occupied)

@@ -8,11 +8,14 @@ import pytest
 from capsa.api.backup import mass_changes
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.labels import Labels, with_labels
+from capsa.core.catalog.lifecycle_rules import LifecycleRule
 from capsa.core.catalog.notes import as_entries
 from capsa.core.catalog.removals import Tombstone
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange, OwnChange
+from capsa.core.lifecycle.acceptance import ExpiryJudge
+from capsa.core.lifecycle.ages import Timeline
 from tests.core.catalog.samples import removal, version
 from tests.fuzz.targets.notes import vectors_of
 
@@ -37,7 +40,7 @@ def view(path, history):
 
 
 def after(histories, watch=WATCH, now=NOW, lamport=9):
-    tally = ChangeTally(watch)
+    tally = ChangeTally(watch, ExpiryJudge(watch.rules, Timeline((), (), now)))
     for folder, (history, count) in enumerate(histories.items()):
         for number in range(count):
             tally.add(view(f"f{folder}/{number}", history))
@@ -116,13 +119,15 @@ def test_the_note_is_frozen():
     assert watch == ChangeWatch(1, 2, 3, 4, 5, 6, {"photos": 7})
     watch = ChangeWatch(1, 2, 3, 4, 5, 6, {}, (OwnChange("photos", HERE, 7, 8),))
     assert mass_changes.WATCH.parse(vectors["changes_with_own"].encode()) == watch
-    assert msgspec.json.encode(watch).decode() == vectors["changes_with_own"]
+    watch = watch.accepting_rules({"logs": (LifecycleRule("old", days=30),)})
+    assert mass_changes.WATCH.parse(vectors["changes_with_rules"].encode()) == watch
+    assert msgspec.json.encode(watch).decode() == vectors["changes_with_rules"]
     assert {mass_changes.WATCH.parse(text.encode()) for text in vectors["changes_must_fail"]} == {None}
 
 
 @pytest.mark.parametrize(("stored_at", "hit"), [(3, 0), (2, 30)], ids=["brief", "old"])
 def test_objects_that_a_program_made_and_deleted_since_are_no_alarm(stored_at, hit):
-    tally = ChangeTally(WATCH)
+    tally = ChangeTally(WATCH, ExpiryJudge({}, Timeline((), (), NOW)))
     for number in range(30):
         made = with_labels(version(f"locks/{number}", stored_at), Labels())
         tally.add(PathView.of(made.key, [*as_entries(made), removal(made, 4)]))

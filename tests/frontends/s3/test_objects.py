@@ -312,7 +312,7 @@ def test_what_capsa_does_not_do_is_never_a_success(program):
         with refused("NotImplemented"):
             bucket.put("k", **options)
     bucket.put("k", b"kept")
-    for subject in ("?lifecycle", "?tagging", "?policy", "?acl", "/k?legal-hold", "/k?acl", "/k?anything"):
+    for subject in ("?replication", "?tagging", "?policy", "?acl", "/k?legal-hold", "/k?acl", "/k?anything"):
         for method in ("PUT", "DELETE", "GET"):
             assert code_of(program.ask(method, f"/{bucket.name}{subject}")) == (501, "NotImplemented")
     assert bucket.versions("k") == [b"kept"]

@@ -15,6 +15,8 @@ from capsa.core.drill import SEED_SIZE, Drill, DrillHistory, Miss, Outcome, pack
 from capsa.core.encoding import decode, encode
 from capsa.core.health.backups import check_drills
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch
+from capsa.core.lifecycle.acceptance import ExpiryJudge
+from capsa.core.lifecycle.ages import Timeline
 from capsa.core.members.features import bin_days_of, bin_feature
 from capsa.node.copies.inheritance_search import SearchProgress
 from tests.fuzz.mutations import odd_fields
@@ -63,7 +65,7 @@ def _watch(data: bytes) -> None:
     """Whatever it says, it can be shown, and what the next look makes of it can be read again."""
     watch = WATCH.parse(data) or ChangeWatch()
     watch.findings()
-    after = ChangeTally(watch).result(5, NOW)
+    after = ChangeTally(watch, ExpiryJudge(watch.rules, Timeline((), (), NOW))).result(5, NOW)
     assert WATCH.parse(msgspec.json.encode(after)) == after
 
 

@@ -5,14 +5,20 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from capsa.core.catalog.labels import labels_of
+from capsa.core.catalog.entries import Dot
+from capsa.core.catalog.labels import FolderRules, Labels, labels_of, with_labels
 from capsa.core.catalog.notes import describe
+from capsa.core.catalog.removals import Note
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
 from capsa.core.files.exact_names import name_of_path, path_of_name
-from capsa.frontends.s3 import cors, documents, tags
+from capsa.core.lifecycle.ages import DAY_MARK, Ages, Timeline, read_marks
+from capsa.core.lifecycle.descriptions import describe_rule
+from capsa.core.lifecycle.expiry import Lifecycle
+from capsa.frontends.s3 import cors, documents, lifecycle, tags
 from capsa.frontends.s3.bodies import Body
 from capsa.frontends.s3.messages import Request
-from tests.core.catalog.samples import version
+from tests.core.catalog.samples import LAPTOP, version
+from tests.core.lifecycle.samples import at, head, timeline, uploaded, view_of
 from tests.fuzz.target import Target
 from tests.fuzz.targets.notes import vectors_of
 
@@ -21,6 +27,12 @@ _CORS: Final = (
     b"<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod>"
     b"<AllowedHeader>*</AllowedHeader><ExposeHeader>ETag</ExposeHeader><MaxAgeSeconds>9</MaxAgeSeconds>"
     b"</CORSRule></CORSConfiguration>"
+)
+_LIFECYCLE: Final = (
+    b"<L><Rule><ID>a</ID><Status>Enabled</Status><Filter><And><Prefix>p</Prefix><Tag><Key>k</Key><Value>v</Value></Tag>"
+    b"<ObjectSizeLessThan>9</ObjectSizeLessThan></And></Filter><Expiration><Date>2030-01-01T00:00:00Z</Date>"
+    b"</Expiration></Rule><Rule><Status>Disabled</Status><Prefix/><NoncurrentVersionExpiration>"
+    b"<NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule></L>"
 )
 _HEADERS: Final = [
     (b"x-amz-content-sha256", b"STREAMING-UNSIGNED-PAYLOAD-TRAILER"),
@@ -61,6 +73,29 @@ def _cors(data):
         assert value.isascii() and value.isprintable()
 
 
+def _lifecycle(data):
+    """Rules that are accepted can be stored, and mean the same when a client sends them back."""
+    rules = lifecycle.parse_configuration(documents.parse(data, "L"))
+    labels = Labels(rules=FolderRules(lifecycle=rules))
+    assert labels_of(with_labels(version("b"), labels)) == labels
+    shown = documents.document("L", *map(lifecycle.show_rule, rules))
+    assert lifecycle.parse_configuration(documents.parse(shown, "L")) == rules
+
+
+def _stored_rules(data):
+    """Whatever rules a bucket has, they can be described and applied."""
+    if settings := labels_of(describe(version("b"), data)).rules:
+        for rule in settings.lifecycle:
+            assert describe_rule("b", rule) and lifecycle.show_rule(rule)
+        assert Lifecycle(settings, timeline(9)).next_change(view_of(uploaded(1), uploaded(2))) >= 0
+
+
+def _day_mark(data):
+    """No mark makes an upload older than its own time says."""
+    marks = Timeline(read_marks([Note("p", Dot(LAPTOP, 1, 0), 1, DAY_MARK, data)]), [head(9)], at(9))
+    assert Ages(marks, view_of(uploaded(1))).after_days(uploaded(1), 1) >= at(3)
+
+
 TARGETS: Final = [
     Target(
         "tags in a header",
@@ -75,6 +110,9 @@ TARGETS: Final = [
         500,
     ),
     Target("CORS rules", _cors, lambda: [_CORS], 500),
+    Target("lifecycle rules", _lifecycle, lambda: [_LIFECYCLE], 500),
+    Target("stored lifecycle rules", _stored_rules, lambda: [bytes.fromhex(vectors_of("lifecycle")["bucket"])], 500),
+    Target("day mark", _day_mark, lambda: [bytes.fromhex(vectors_of("lifecycle")["mark"])], 500),
     Target("chunks of S3", _chunks, lambda: [_CHUNKS], 500),
     Target(
         "XML of S3",

@@ -12,12 +12,17 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.connection import CommandContext
+from capsa.api.snapshots.listing import backed_up_by
 from capsa.api.snapshots.notes import StateFiles
 from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.lifecycle import find_buckets_with_rules, read_timeline
+from capsa.client.listings.snapshots import read_snapshots
 from capsa.core.catalog.heads import Head
+from capsa.core.catalog.lifecycle_rules import LifecycleRule
 from capsa.core.control.catalog import FindOldHeads
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange, OwnChange
+from capsa.core.lifecycle.acceptance import ExpiryJudge, RulesByBucket, find_unaccepted, removing_rules
 from capsa.errors import CapsaError, DiskError, IntegrityError
 from capsa.runtime import Lane
 from capsa.stores.health_records import RecordKind, as_json, as_msgpack, name_for
@@ -101,10 +106,31 @@ async def check_unsaved_changes(connection: CommandContext, contents: CurrentCon
 async def accept_changes(connection: CommandContext, stored_path: str) -> int:
     """Acknowledge all changes so far in a stored folder, or everywhere, as intended. Pinned snapshots stay pinned.
 
-    Returns how many files in other folders still count as a mass change.
+    This also acknowledges the lifecycle rules of the buckets that it covers. Returns how many files in other folders
+    still count as a mass change.
     """
     contents = await connection.contents()
-    return (await _accept(connection, contents, lambda watch: watch.accepting(stored_path, contents.lamport))).hit
+    rules = await _find_rules(contents, stored_path)
+
+    def accepting(watch: ChangeWatch) -> ChangeWatch:
+        return watch.accepting(stored_path, contents.lamport).accepting_rules(rules)
+
+    return (await _accept(connection, contents, accepting)).hit
+
+
+async def find_new_rules(connection: CommandContext, stored_path: str = "") -> list[tuple[str, LifecycleRule]]:
+    """Return the lifecycle rules of one bucket, or of all, that are not acknowledged yet, each with its bucket."""
+    accepted = (WATCH.get(connection.home.root) or ChangeWatch()).rules
+    return [
+        (bucket, rule)
+        for bucket, rules in (await _find_rules(await connection.contents(), stored_path)).items()
+        for rule in find_unaccepted(rules, accepted.get(bucket, ()))
+    ]
+
+
+async def _find_rules(contents: CurrentContents, stored_path: str) -> RulesByBucket:
+    buckets = await find_buckets_with_rules(contents)
+    return {path: removing_rules(one.lifecycle) for path, one in buckets.items() if stored_path in ("", path)}
 
 
 async def accept_own_changes(connection: CommandContext, changes: Iterable[OwnChange]) -> None:
@@ -126,7 +152,9 @@ async def _accept(
 
 
 async def _compare(connection: CommandContext, contents: CurrentContents, watch: ChangeWatch) -> ChangeWatch:
-    tally = ChangeTally(watch)
+    timeline = await read_timeline(contents, connection.clock.now())
+    backed_up = backed_up_by(await read_snapshots(connection.link, contents) if watch.rules else ())
+    tally = ChangeTally(watch, ExpiryJudge(watch.rules, timeline, backed_up))
     async for view in contents.scan_all():
         tally.add(view)
     return tally.result(contents.lamport, connection.clock.now())

@@ -17,7 +17,14 @@ from msgspec import Struct
 from capsa.api.backup.dropped_attributes import DROPPED_ATTRIBUTES, DroppedAttributes
 from capsa.api.backup.jobs.listing import find_backups
 from capsa.api.backup.jobs.status import OTHER_BACKUPS, RUNS
-from capsa.api.backup.mass_changes import FOLDER_CHANGES, WATCH, accept_changes, check_changes, look_for_changes
+from capsa.api.backup.mass_changes import (
+    FOLDER_CHANGES,
+    WATCH,
+    accept_changes,
+    check_changes,
+    find_new_rules,
+    look_for_changes,
+)
 from capsa.api.catalog.conflicts import acknowledge_conflicts, find_conflicts
 from capsa.api.copies.local_copy import LOCAL_COPIES
 from capsa.api.drill.record import DRILLS, read_drills
@@ -40,6 +47,7 @@ from capsa.core.health.lost_catalogs import describe_lost_catalogs
 from capsa.core.health.mass_changes import FolderChange
 from capsa.core.health.parity import check_corrections
 from capsa.core.health.records import UnreadableRecord
+from capsa.core.lifecycle.descriptions import describe_rule
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
 from capsa.stores.health_records import RecordKind
@@ -188,6 +196,10 @@ class _MassChanges(WarningKind):
         watch = await look_for_changes(connection, await connection.contents()) or WATCH.get(connection.home.root)
         scope = f" This acknowledges only those in {folder}." if folder else ""
         changes = [finding.message + scope for finding in watch.findings()] if watch else []
+        changes += [
+            f"{describe_rule(bucket, rule)} That will no longer count towards a mass change."
+            for bucket, rule in await find_new_rules(connection, folder)
+        ]
         return changes + [
             f"Snapshot {one.id[:ID_SHOWN]} of {one.prefix} was pinned before a mass change. "
             "The keep rules will apply to it again."

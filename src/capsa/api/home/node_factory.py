@@ -162,6 +162,11 @@ def is_server(settings: HomeSettings) -> bool:
     return address is not None and (bool(settings.http_hosts) or not is_loopback_host(address.host))
 
 
+def applies_lifecycle_rules(settings: HomeSettings) -> bool:
+    """Whether a computer's node looks for objects that have expired. Other computers may have outdated rules."""
+    return is_server(settings) or bool(settings.s3 and parse_http(settings.s3, "s3"))
+
+
 def _bucket(home: DataDirectory, settings: HomeSettings, *, serving: bool) -> Bucket | None:
     """Return the S3 bucket that holds the node's block store; None if the store is on the local disk.
 

@@ -152,7 +152,7 @@ class Guard:
         self._look = look
         self.key = key
         self._keys = keys
-        self._backed_up = backed_up
+        self.backed_up = backed_up
         self._clock = clock
 
     def check_valid(self) -> None:
@@ -195,13 +195,16 @@ class Guard:
         """
         return Right.DELETE if Right.DELETE in self.key.rights or Right.ADD not in self.key.rights else Right.ADD
 
-    async def check_change(self, sight: CatalogContext, path: str, *rights: Right, as_folder: bool = False) -> None:
+    async def check_change(
+        self, sight: CatalogContext, path: str, *rights: Right, as_folder: bool = False, spares_backups: bool = False
+    ) -> None:
         """Check that the access key has the given rights on a path, and that the path is not part of a backup.
 
-        If `as_folder` is true, the check covers everything below the path too.
+        If `as_folder` is true, the check covers everything below the path too. A backup may be there only if the change
+        `spares_backups`.
         """
         await self.check_current(sight)
         self.key.need(*rights)
         self.key.check_reach(path, as_folder=as_folder)
-        if folder := await self._backed_up.find_around(sight, path, as_folder=as_folder):
+        if folder := await self.backed_up.find_around(sight, path, as_folder=as_folder and not spares_backups):
             raise DeniedError(f"{folder} is backed up by capsa, so programs can only read it.", "Use another folder.")

@@ -111,26 +111,31 @@ async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> No
     await _write_rules(view, path, None, rules)
 
 
-async def change_rules(view: ObjectView, name: str, change: Callable[[FolderRules], FolderRules]) -> None:
+async def change_rules(
+    view: ObjectView, name: str, change: Callable[[FolderRules], FolderRules], *, spares_backups: bool = False
+) -> None:
     """Update a bucket's settings, such as versioning.
 
     The function `change` maps the old settings to the new settings. It is called again if they change meanwhile.
+    The bucket may contain a backed-up folder only if the change `spares_backups`.
     """
     for _ in range(_CHANGES_MAX - 1):
         with suppress(ChangedError):
-            return await _try_change_rules(view, name, change)
+            return await _try_change_rules(view, name, change, spares_backups=spares_backups)
         await view.refresh()
-    return await _try_change_rules(view, name, change)
+    return await _try_change_rules(view, name, change, spares_backups=spares_backups)
 
 
-async def _try_change_rules(view: ObjectView, name: str, change: Callable[[FolderRules], FolderRules]) -> None:
+async def _try_change_rules(
+    view: ObjectView, name: str, change: Callable[[FolderRules], FolderRules], *, spares_backups: bool
+) -> None:
     path, before = path_of_name(name), await view.rules(name)
     view.guard.key.check_reach(path, as_folder=True)
     view.guard.key.need(Right.DELETE)
     rules = change(before)
     if (rules.lockable, rules.retention) != (before.lockable, before.retention):
         view.guard.key.check_lock(view.now + rules.retention, view.now)
-    await view.guard.check_change(view.sight, path, as_folder=True)
+    await view.guard.check_change(view.sight, path, as_folder=True, spares_backups=spares_backups)
     current = (await view.sight.contents.look_up(path)).current
     if rules != before:
         await _write_rules(view, path, current, rules)

@@ -213,9 +213,13 @@ class ChangeSet:
 
     async def add_to(self, transaction: CatalogTransaction) -> None:
         """Add all changes to another operation's transaction, or raise the error of the first refused change."""
-        await self._add_all(transaction, self._changes, await _look_up(transaction.before, self._changes))
+        await self.add_accepted_to(transaction)
         for error in self.refused.values():
             raise error
+
+    async def add_accepted_to(self, transaction: CatalogTransaction) -> dict[str, Changed]:
+        """Add the changes to another operation's transaction, except for those that are recorded in `refused`."""
+        return await self._add_all(transaction, self._changes, await _look_up(transaction.before, self._changes))
 
     async def _add_all(
         self, transaction: CatalogTransaction, changes: Sequence[Change], statuses: Mapping[str, PathStatus]

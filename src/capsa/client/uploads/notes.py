@@ -8,6 +8,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.changes import Change, NewNote
 from capsa.core.catalog.entries import StoredEntry
 from capsa.core.catalog.histories import Edit
+from capsa.core.catalog.removals import Note, notes_in
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor
 from capsa.core.encoding import encode
@@ -31,6 +32,15 @@ async def read_uploads(contents: CatalogView, paths: PathRange, *, even_if_ended
     """Return the uploads in a range of paths that were neither completed nor aborted, the oldest first."""
     found = [read_upload(entries, even_if_ended=even_if_ended) async for entries in _entries_in(contents, paths)]
     return [upload for upload in found if upload is not None]
+
+
+async def read_beginnings(contents: CatalogView, paths: PathRange) -> list[tuple[Upload, Note]]:
+    """Return the unfinished uploads in a range of paths, each with the note that began it."""
+    return [
+        (upload, next(note for note in notes_in(entries) if note.mark == BEGIN_MARK))
+        async for entries in _entries_in(contents, paths)
+        if (upload := read_upload(entries)) is not None
+    ]
 
 
 async def look_up_upload(contents: CatalogView, claim: ClaimId, *, even_if_ended: bool = False) -> Upload | None:

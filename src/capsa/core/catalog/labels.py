@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import astuple, replace
 
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.lifecycle_rules import LifecycleRule
 from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.encoding import without_added
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
@@ -53,13 +54,14 @@ class CorsRule(Struct, frozen=True, array_like=True, gc=False):
 
 
 class FolderRules(Struct, frozen=True, array_like=True, gc=False):
-    """The S3 bucket settings of a top-level folder: versioning, object lock, the default retention period and CORS."""
+    """The S3 bucket settings of a top-level folder: versioning, object lock, default retention, CORS and lifecycle."""
 
     versioning: Versioning = Versioning.UNSET
     lockable: bool = False
     days: int = 0
     years: int = 0
     cors: tuple[CorsRule, ...] = ()
+    lifecycle: tuple[LifecycleRule, ...] = ()
 
     @property
     def retention(self) -> int:
@@ -151,7 +153,7 @@ def with_labels(version: VersionEntry, labels: Labels) -> VersionEntry:
     """Return the version with S3 or WebDAV metadata in place of its attributes. Raises `UsageError` if too large."""
     *first, rules, filing, tags = astuple(labels)
     # Unused last fields are omitted, so that labels keep the encoding that their test vectors have frozen.
-    fields = [_TAG, *first, rules and without_added(rules, 1)]
+    fields = [_TAG, *first, rules and without_added(rules, 1 if rules.cors else 2)]
     if filing or tags:
         fields.append(filing and without_added(filing, 1))
     if tags:

@@ -48,6 +48,7 @@ class PathView(Struct, frozen=True):
     removed_snapshots: tuple[VersionEntry, ...] = ()
     vectors: tuple[VersionVector, ...] = ()
     """The records of which versions the writers of this path had seen."""
+    removed_markers: tuple[Marker, ...] = ()
 
     @classmethod
     def of(cls, path: str, entries: Iterable[StoredEntry]) -> PathView:
@@ -101,6 +102,7 @@ class PathView(Struct, frozen=True):
             implicitly_removed=tuple(entry for entry in newest_first if entry.dot in ended and entry.dot not in named),
             removed_snapshots=tuple(entry for entry in newest_first if entry.is_snapshot and entry.dot in ended),
             vectors=tuple(one for one in decoded if isinstance(one, VersionVector)),
+            removed_markers=tuple(one for one in decoded if isinstance(one, Marker) and one.dot in ended),
         )
 
     @property

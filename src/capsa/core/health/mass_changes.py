@@ -14,10 +14,12 @@ from msgspec.structs import replace
 from capsa.advice import advise
 from capsa.core.catalog.entries import Count, Device, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
+from capsa.core.catalog.lifecycle_rules import LifecycleRule
 from capsa.core.catalog.removals import Tombstone, removed_by
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR, is_under
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.lifecycle.acceptance import ExpiryJudge, RulesByBucket
 
 _FEW: Final = 20
 """The number of changed files up to which no mass change is reported, even if these are all the files."""
@@ -69,6 +71,8 @@ class ChangeWatch(Struct, frozen=True):
     """For each folder whose changes the owner has acknowledged, the Lamport time up to which that applies."""
     own_changes: Annotated[tuple[OwnChange, ...], Meta(max_length=_OWN_CHANGES_MAX)] = ()
     """The commands whose changes do not count. Other changes in their folders still do."""
+    rules: dict[str, tuple[LifecycleRule, ...]] = field(default_factory=dict)
+    """For each bucket, the lifecycle rules that the owner has acknowledged. What they expire does not count."""
 
     def accepting_own(self, changes: Iterable[OwnChange]) -> ChangeWatch:
         """Return the state after the owner has confirmed the changes of one command, and nothing else."""
@@ -78,7 +82,11 @@ class ChangeWatch(Struct, frozen=True):
         """Return the state after the owner has acknowledged all changes so far in a folder, or in all if it is ""."""
         if folder:
             return replace(self, acknowledged={**self.acknowledged, folder: lamport})
-        return ChangeWatch(lamport, lamport, self.at)
+        return ChangeWatch(lamport, lamport, self.at, rules=self.rules)
+
+    def accepting_rules(self, rules: RulesByBucket) -> ChangeWatch:
+        """Return the state after the owner has acknowledged the lifecycle rules of some buckets."""
+        return replace(self, rules={**self.rules, **rules})
 
     def findings(self) -> list[Finding]:
         """Return an error finding if there is a mass change that was neither acknowledged nor undone."""
@@ -122,16 +130,20 @@ class FolderChange(Struct, frozen=True, array_like=True):
 class ChangeTally:
     """Counts the files that are gone or have other content, in one pass over a catalog."""
 
-    def __init__(self, watch: ChangeWatch) -> None:
+    def __init__(self, watch: ChangeWatch, expiry: ExpiryJudge) -> None:
         self._watch = watch
+        self._expiry = expiry
         self._paths = self._old = self._old_hit = self._new = self._new_hit = 0
 
     def add(self, view: PathView) -> None:
         """Count one path, and check whether its file was removed or changed since the baseline.
 
-        A newer file is compared with its first version. A file that was moved away is not counted.
+        A newer file is compared with its first version. A file that was moved away is not counted, and neither is one
+        that an acknowledged lifecycle rule has expired. Paths must be added in order.
         """
         self._paths += bool(view.versions or view.removed)
+        if SEPARATOR not in view.path:
+            self._expiry.note_bucket(view, self._watch.since)
         # Nearly all paths take this shortcut.
         if len(view.versions) == 1 and not (view.removed or view.markers or self._watch.acknowledged):
             is_old = view.versions[0].lamport <= self._watch.since
@@ -144,15 +156,30 @@ class ChangeTally:
         since = max((self._watch.since, *acknowledged, *confirmed))
         ended = removed_by(removal for removal in view.removals if removal.lamport <= since)
         removed = [one for one in view.removed if one.dot not in ended and not view.has_moved(one)]
-        if not (known := sorted((*view.versions, *removed), key=lambda one: one.lamport)):
+        markers = (one for one in (*view.markers, *view.removed_markers) if one.dot not in ended)
+        # The versions that a delete marker already hid at the baseline were not current files then.
+        hidden_at = max((one.lamport for one in markers if one.lamport <= since), default=-1)
+        hidden = [view.hidden] if view.hidden and view.hidden.lamport >= hidden_at else []
+        if (lost := self._expiry.find_lost([*hidden, *reversed(removed)], view)) is not None:
+            self._count(is_old=lost.lamport <= since, is_hit=True)
+            return
+        shown = (one for one in (*view.versions, *removed) if one.lamport >= hidden_at)
+        if not (known := sorted(shown, key=lambda one: one.lamport)):
             return
         before = [one for one in known if one.lamport <= since]
-        is_hit = view.current is None or _content(view.current) != _content(before[-1] if before else known[0])
-        if before:
-            self._old, self._old_hit = self._old + 1, self._old_hit + is_hit
+        baseline = before[-1] if before else known[0]
+        is_hit = view.current is None or _content(view.current) != _content(baseline)
+        if is_hit and self._expiry.has_expired(baseline, view):
+            return
         # New files that an S3 or WebDAV client has changed or deleted are not counted, because such programs create and
         # delete lock files and temporary files all the time.
-        elif not is_hit or labels_of(known[0]) is NO_LABELS:
+        if before or not is_hit or labels_of(known[0]) is NO_LABELS:
+            self._count(is_old=bool(before), is_hit=is_hit)
+
+    def _count(self, *, is_old: bool, is_hit: bool) -> None:
+        if is_old:
+            self._old, self._old_hit = self._old + 1, self._old_hit + is_hit
+        else:
             self._new, self._new_hit = self._new + 1, self._new_hit + is_hit
 
     def result(self, lamport: int, now: float) -> ChangeWatch:
@@ -160,7 +187,7 @@ class ChangeTally:
 
         If not, the baseline for comparisons advances once a day. `lamport` is the highest Lamport time in the catalog.
         """
-        watch = self._watch
+        watch = replace(self._watch, rules=self._expiry.accepted)
         # Paths that have vanished count as removed, because a thief of the keys can sign a catalog without them.
         vanished = max(0, watch.keys - self._paths)
         old_hit, old = self._old_hit + vanished, self._old + vanished

@@ -34,7 +34,7 @@ _LEAD_SECONDS_MIN: Final = 2.0
 _LEAD_SECONDS_MAX: Final = 2.0**40
 _SETBACK_SECONDS_MAX: Final = 86400
 """A clock may be put back by this much without consequences, as when a wrong time zone is corrected."""
-_STEP_SECONDS_MAX: Final = 365 * 86400
+STEP_SECONDS_MAX: Final = 365 * 86400
 """The longest gap between two garbage collections that is believed to be real time.
 
 A longer gap counts as the correction of a clock that was behind, even if that clock was never seen to jump back.
@@ -136,7 +136,7 @@ class ClockHistory(Struct, frozen=True, array_like=True):
         if step < UPKEEP_SECONDS:
             return self
         not_reached = tuple(one for one in self.fell_from if one > time)
-        is_corrected = not_reached != self.fell_from or (self.last != 0 and step > _STEP_SECONDS_MAX)
+        is_corrected = not_reached != self.fell_from or (self.last != 0 and step > STEP_SECONDS_MAX)
         return ClockHistory(self.last, time, time if is_corrected else self.corrected, not_reached)
 
     def ripe(self, now: float, bin_seconds: float) -> float:

@@ -16,6 +16,7 @@ from typing import Final
 from starlette.types import Receive, Scope, Send
 
 from capsa.api.home.settings import settings_or_defaults
+from capsa.api.lifecycle.forecasts import Forecasts
 from capsa.api.view.gateway_client import GatewayClient
 from capsa.api.view.top_folders import cors_rules_of
 from capsa.core.access import DeniedError
@@ -26,7 +27,7 @@ from capsa.frontends.http.joined_writes import joining_writes
 from capsa.frontends.http.readiness import READINESS_PATH, readiness_response
 from capsa.frontends.http.serving import answer
 from capsa.frontends.request_metrics import OPERATION, OTHER, requests_of_node
-from capsa.frontends.s3 import buckets, cors, listings, locks, multipart, objects, tags
+from capsa.frontends.s3 import buckets, cors, lifecycle, listings, locks, multipart, objects, tags
 from capsa.frontends.s3.addressing import HostCheck
 from capsa.frontends.s3.documents import DECLARATION, error_document
 from capsa.frontends.s3.errors import S3Error, as_s3_error
@@ -38,7 +39,7 @@ from capsa.runtime import start_task
 from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
-_SUBJECTS: Final = (objects, multipart, listings, buckets, locks, tags, cors)
+_SUBJECTS: Final = (objects, multipart, listings, buckets, locks, tags, cors, lifecycle)
 _TABLE: Final = Table(one for subject in _SUBJECTS for one in subject.operations)
 
 
@@ -61,6 +62,7 @@ class S3App:
         self._hosts = frozenset(("localhost", *hosts))
         self._host_check = HostCheck(self._hosts)
         self._signatures = Signatures(gateway.access_keys)
+        self._forecasts = Forecasts()
         self._numbers = count(1)
         self._date = 0, ""
 
@@ -112,7 +114,7 @@ class S3App:
             raise
         if "origin" in request.headers or request.method in ("GET", "HEAD"):
             further |= cors.response_headers(request, await cors_rules_of(view.sight, request.bucket))
-        response = await operation.run(Call(request, view, self._gateway.uploads, signer))
+        response = await operation.run(Call(request, view, self._gateway.uploads, self._forecasts, signer))
         self._signatures.note_done(request, now)
         return response
 

@@ -16,6 +16,8 @@ SIZE_MAX: Final = 4 * 1024 * 1024
 
 It is enough for 10,000 parts with checksums, or for 1,000 of the longest keys.
 """
+TIME_MAX: Final = 253402300799
+"""The last Unix time whose year has four digits."""
 _LIMITS: Final = XmlLimits(elements=60_000, attributes=60_000, depth=8, names_length=SIZE_MAX)
 _NAMESPACE: Final = "http://s3.amazonaws.com/doc/2006-03-01/"
 DECLARATION: Final = b'<?xml version="1.0" encoding="UTF-8"?>\n'
@@ -76,7 +78,7 @@ def error_document(error: S3Error, request: str | None = None) -> bytes:
 
 def show_time(seconds: float) -> str:
     """Format a Unix time in ISO 8601. It is truncated to seconds, because clients compare it with `Last-Modified`."""
-    return time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(min(max(seconds, 0), 253402300799)))
+    return time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(min(max(seconds, 0), TIME_MAX)))
 
 
 def parse_time(text: str) -> float:

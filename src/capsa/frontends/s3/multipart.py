@@ -22,6 +22,7 @@ from capsa.frontends.s3.buckets import OWNER
 from capsa.frontends.s3.conditions import write_condition
 from capsa.frontends.s3.documents import element, fields, malformed, read_name, show_time
 from capsa.frontends.s3.errors import S3Error
+from capsa.frontends.s3.lifecycle import abort_headers, expiration_headers
 from capsa.frontends.s3.listings import COMMON, LINES_MAX, Page
 from capsa.frontends.s3.locks import retention_of
 from capsa.frontends.s3.lookup import find_source
@@ -54,10 +55,10 @@ async def create_upload(call: Call) -> Response:
     sums, kept, tags = _checksum_kind(request), metadata.headers_to_keep(request), tags_to_keep(request)
     check_size(kept, tags)
     upload = await call.uploads.begin(call.view, request.name, kept, await retention_of(call), sums, tags)
-    headers = {}
+    headers = await abort_headers(call, upload)
     if sums is not None:
         kind = checksums.show_type(composite=sums.composite)
-        headers = {f"{checksums.HEADER}algorithm": sums.algorithm.upper(), f"{checksums.HEADER}type": kind}
+        headers |= {f"{checksums.HEADER}algorithm": sums.algorithm.upper(), f"{checksums.HEADER}type": kind}
     result = fields(Bucket=request.bucket, Key=request.key, UploadId=upload.id)
     return xml_response("InitiateMultipartUploadResult", result, headers=headers)
 
@@ -139,6 +140,7 @@ async def _complete(call: Call, named: Sequence[_ListedPart]) -> Response:
     result = fields(Location=f"/{request.name}", Bucket=request.bucket, Key=request.key, ETag=metadata.etag_of(version))
     result += metadata.checksum_fields(labels_of(version))
     headers = metadata.stored_headers(version, await view.rules(request.bucket))
+    headers |= await expiration_headers(call, version)
     return xml_response("CompleteMultipartUploadResult", result, headers=headers)
 
 
@@ -205,6 +207,7 @@ async def list_parts(call: Call) -> Response:
         fields(ChecksumAlgorithm=upload.algorithm.upper() or None),
         _UPLOAD_OWNER_FIELDS,
         *(element("Part", fields(PartNumber=part.number, Size=part.size), _facts(part)) for part in parts),
+        headers=await abort_headers(call, upload),
     )
 
 

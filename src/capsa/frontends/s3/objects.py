@@ -23,6 +23,7 @@ from capsa.frontends.s3 import checksums, metadata
 from capsa.frontends.s3.conditions import delete_condition, is_unchanged, validators_of, write_condition
 from capsa.frontends.s3.documents import element, fields, malformed, parse_time, read_name, show_time
 from capsa.frontends.s3.errors import S3Error, as_s3_error, not_implemented
+from capsa.frontends.s3.lifecycle import expiration_headers
 from capsa.frontends.s3.locks import retention_of
 from capsa.frontends.s3.lookup import find_source, find_version
 from capsa.frontends.s3.messages import Request, Response, xml_response
@@ -47,6 +48,9 @@ async def get_object(call: Call) -> Response:
     headers |= metadata.version_headers(version, await call.view.rules(request.bucket))
     if is_unchanged(request.headers, version):
         return Response(304, {name: headers[name] for name in ("etag", "last-modified")})
+    # A request for a version by its id gets no date, because that version may not be current.
+    if "versionId" not in request.query:
+        headers |= await expiration_headers(call, version)
     for name in metadata.STANDARD if request.query else ():
         if (value := request.query.get(f"response-{name}")) is not None:
             headers[name] = metadata.check_header(name, value.encode().decode("latin-1"))
@@ -112,6 +116,7 @@ async def put_object(call: Call) -> Response:
     )
     labels = labels_of(version)
     headers = {"etag": metadata.etag_of(version, labels), **metadata.checksum_headers(labels)}
+    headers |= await expiration_headers(call, version)
     return Response(200, headers | metadata.stored_headers(version, await view.rules(request.bucket)))
 
 
@@ -142,6 +147,7 @@ async def _copy_object(call: Call) -> Response:
     )
     result = fields(LastModified=show_time(metadata.modified_at(version)), ETag=metadata.etag_of(version))
     headers |= metadata.stored_headers(version, await view.rules(request.bucket))
+    headers |= await expiration_headers(call, version)
     return xml_response("CopyObjectResult", result, metadata.checksum_fields(labels), headers=headers)
 
 

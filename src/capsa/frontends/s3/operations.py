@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
+from capsa.api.lifecycle.forecasts import Forecasts
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import Uploads
 from capsa.core.files.names import PATH_SIZE_MAX
@@ -35,6 +36,7 @@ _USUAL_VALUES: Final = {
     "x-amz-object-lock-legal-hold": ("OFF",),
     "x-amz-object-ownership": ("BucketOwnerEnforced",),
     "x-amz-storage-class": ("", "STANDARD"),
+    "x-amz-transition-default-minimum-object-size": ("all_storage_classes_128K",),
 }
 """Headers of unsupported features, each with the values that are accepted because they match capsa's behaviour."""
 _COPYING: Final = {"PutObject": "CopyObject", "UploadPart": "UploadPartCopy"}
@@ -44,6 +46,7 @@ _WITH_BODY: Final = frozenset(
         "CreateBucket",
         "DeleteObjects",
         "PutBucketCors",
+        "PutBucketLifecycleConfiguration",
         "PutBucketVersioning",
         "PutObject",
         "PutObjectLockConfiguration",
@@ -69,6 +72,7 @@ class Call(Struct, frozen=True):
     request: Request
     view: ObjectView
     uploads: Uploads
+    forecasts: Forecasts
     signer: ChunkSigner | None
     """The verifier for the body's chunk signatures; None for a presigned URL."""
 

@@ -6,7 +6,7 @@ See "Categorizing your objects using tags" in the user guide of Amazon S3.
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 from urllib.parse import parse_qsl
 
@@ -45,11 +45,16 @@ def parse_tagging(document: Element) -> Tags:
     """Return the tags in the XML of `PutObjectTagging`."""
     if (tag_set := document.child("TagSet")) is None:
         raise malformed("it has no TagSet")
+    return parse_tags(tag_set.children)
+
+
+def parse_tags(elements: Iterable[Element]) -> Tags:
+    """Return the tags that some `Tag` elements describe."""
     pairs = []
-    for tag in tag_set.children:
+    for tag in elements:
         key, value = tag.get("Key"), tag.get("Value")
         if tag.name != "Tag" or key is None or value is None:
-            raise malformed("its TagSet may contain only Tag elements, each with a Key and a Value")
+            raise malformed("each tag must be a Tag element with a Key and a Value")
         pairs.append((key, value))
     return _checked(pairs)
 

@@ -34,6 +34,7 @@ from capsa.node.control.departure import DepartureHandlers
 from capsa.node.control.grades import GradeHandlers
 from capsa.node.control.keyring import KeyringHandlers
 from capsa.node.control.last_copies import LastCopyHandlers
+from capsa.node.control.lifecycle import LifecycleHandlers
 from capsa.node.control.members import MemberHandlers
 from capsa.node.control.packs import PackHandlers
 from capsa.node.control.puts import PutHandlers
@@ -128,6 +129,7 @@ class CommandHandlers(Component):
             **ClaimHandlers(context, peers, replication).handlers,
             **KeyringHandlers(context).handlers,
             **LastCopyHandlers(context, peers, replication).handlers,
+            **LifecycleHandlers(context, peers).handlers,
             **MemberHandlers(context, peers, replication.auditor).handlers,
             **PackHandlers(context).handlers,
             **GradeHandlers(context, peers, replication, maintenance, self._catalog, targets).handlers,

@@ -11,6 +11,8 @@ from msgspec import Struct
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.messages import Hello
 from capsa.core.store.collection import (
+    FRESH_SECONDS,
+    SKEW_SECONDS_MAX,
     Allowance,
     Observation,
     compute_allowance,
@@ -136,6 +138,12 @@ class Clocks(Component):
         servers = self._other_servers()
         observations = (one for node, one in self._observations(now).items() if node in servers)
         return is_confirmed_by_majority(observations, others=len(servers))
+
+    def spread(self, now: float) -> tuple[float, float]:
+        """Return by how many seconds at most the other clocks that agree with `now` are behind it, and ahead of it."""
+        fresh = (one.ahead_seconds for one in self._observations(now).values() if one.age_seconds <= FRESH_SECONDS)
+        agreeing = [0.0, *(seconds for seconds in fresh if abs(seconds) <= SKEW_SECONDS_MAX)]
+        return -min(agreeing), max(agreeing)
 
     def _is_others(self, node: NodeId) -> bool:
         return self._owner_of(node) not in (None, self._config.owner)

@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from capsa.api.health.assessment import assess
 from capsa.api.health.doctor.home_checks import newest_file
+from capsa.api.health.doctor.lifecycle import list_lifecycle_rules
 from capsa.api.home.builds import this_build
 from capsa.api.home.connection import CommandContext, connect_home
 from capsa.api.home.folder import DataDirectory
@@ -122,6 +123,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
         findings += await _successions(connection)
         # The time limit is lifted, because counting the files of a large catalog can take long.
         patience.reschedule(None)
+        findings += await list_lifecycle_rules(connection)
         health_status = (await assess(connection, None)).health_status
         return Examination([*findings, *health_status.findings], health_status, await is_standalone(connection))
 

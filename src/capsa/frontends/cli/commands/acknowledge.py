@@ -40,6 +40,8 @@ EXPLANATION: Final = (
     "reports a mass change, because ransomware behaves like that. The alert ends when you restore the files or run "
     "this command. Run the command on each of your computers: a thief who has one of them cannot silence the "
     "others.\n\n"
+    "What a new or stricter lifecycle rule of an S3 bucket expires counts as a change too, because a thief can set a "
+    "rule. The command accepts the rules that the buckets have now, so that their expiry no longer counts.\n\n"
     "A backup that finds a mass change pins the previous snapshot, and 'capsa status' reports that change until you "
     "run this command. The command unpins the snapshots that this computer pinned, so that the keep rules apply to "
     "them again. Snapshots that another computer pinned stay until you run the command there, or forget them by id. "

@@ -10,7 +10,8 @@ of `files`.
 
 JSON: `worst, checks[{name, level, message, remedy}]`, and `files` as in `status` (null if no node could determine it).
 The levels are `ok`, `note`, `warning` and `error`. The check named `roads`, which tests the other nodes' addresses,
-also has `nodes[{node, name, connected, roads[{address, works, problem}]}]`. With `--rebuild`:
+also has `nodes[{node, name, connected, roads[{address, works, problem}]}]`. There is a check named `lifecycle`, with
+`bucket` and `rule`, for each [lifecycle rule](s3.md#lifecycle-rules). With `--rebuild`:
 `segments, blocks, claims, damaged, seconds`.
 """
 

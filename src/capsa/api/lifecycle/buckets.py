@@ -1,0 +1,28 @@
+"""Set the lifecycle rules of a bucket."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from capsa.api.view.objects import ObjectView
+from capsa.api.view.top_folders import change_rules
+from capsa.core.access import Right
+from capsa.core.catalog.lifecycle_rules import LifecycleRule
+from capsa.core.control.lifecycle import CheckExpiry
+from capsa.errors import RefusedError
+
+
+async def set_lifecycle(view: ObjectView, name: str, rules: tuple[LifecycleRule, ...]) -> None:
+    """Replace a bucket's lifecycle rules. The access key needs the permission `delete` for the whole bucket.
+
+    Raises `RefusedError` while one of the owner's computers runs release 0.6.0, unless all rules are removed.
+    """
+    await view.rules(name)
+    view.guard.key.need(Right.DELETE)
+    if rules and (await view.sight.connection.link.ask(CheckExpiry())).outdated:
+        raise RefusedError(
+            "Lifecycle rules cannot be set while a computer of this owner runs capsa 0.6.0, which would drop them. "
+            "Upgrade or revoke that computer."
+        )
+    # The rules never touch a backup, so a backup that was begun in the bucket must not keep them from being changed.
+    await change_rules(view, name, lambda settings: replace(settings, lifecycle=rules), spares_backups=True)

@@ -1,0 +1,33 @@
+"""Read what the catalog has for lifecycle rules: the buckets that have rules, and the day marks."""
+
+from __future__ import annotations
+
+from capsa.client.catalog.contents import CatalogView
+from capsa.client.catalog.current import CurrentContents
+from capsa.core.catalog.labels import FolderRules, labels_of
+from capsa.core.catalog.removals import Note, notes_in
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import UnionCursor
+from capsa.core.files.names import SEPARATOR
+from capsa.core.lifecycle.ages import MARK_PATHS, Timeline, read_marks
+
+
+async def find_buckets_with_rules(contents: CatalogView) -> dict[str, FolderRules]:
+    """Return the settings of the buckets that have lifecycle rules, by their stored paths."""
+    found: dict[str, FolderRules] = {}
+    cursor = UnionCursor(contents.roots.values(), PathRange())
+    while (view := await contents.drive(cursor.next_path())) is not None:
+        top, slash, _ = view.path.partition(SEPARATOR)
+        if slash:
+            cursor.skip_to(PathRange.under(top + SEPARATOR).high or "")
+        elif view.current is not None and (settings := labels_of(view.current).rules) and settings.lifecycle:
+            found[top] = settings
+    return found
+
+
+async def read_timeline(contents: CurrentContents, now: float) -> Timeline:
+    """Return the day marks, as they count at the Unix time `now`."""
+    cursor, notes = UnionCursor(contents.roots.values(), MARK_PATHS), list[Note]()
+    while (found := await contents.drive(cursor.next_entries())) is not None:
+        notes += notes_in(found[1])
+    return Timeline(read_marks(notes), contents.all_heads, now)

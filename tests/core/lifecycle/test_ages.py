@@ -1,0 +1,130 @@
+"""The age of a version follows from the day marks, whatever its writer's clock showed."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.core.catalog.chains import first_number
+from capsa.core.catalog.entries import Dot
+from capsa.core.catalog.labels import labels_of, with_labels
+from capsa.core.catalog.notes import describe, make_note
+from capsa.core.catalog.removals import notes_in
+from capsa.core.encoding import encode
+from capsa.core.ids import NodeId
+from capsa.core.lifecycle.ages import DAY_MARK, DISPUTE, Ages, DayMark, Timeline, read_marks
+from tests.core.catalog.samples import DESKTOP, LAPTOP
+from tests.core.lifecycle.samples import DAY, START, at, head, mark, removed, timeline, uploaded, view_of
+from tests.fuzz.targets.notes import vectors_of
+
+CHAIN = NodeId(b"\x07" * 32)
+
+
+def due_day(marks, version, *others):
+    """Return the day on which a version is three days old."""
+    return (Ages(marks, view_of(version, *others)).after_days(version, 3) - START) / DAY
+
+
+@pytest.mark.parametrize(
+    ("stamped", "day"),
+    [
+        pytest.param(10.0, 14, id="at midnight"),
+        pytest.param(10.99, 14, id="before midnight"),
+        pytest.param(9.9, 15, id="by a clock that was a little behind"),
+        pytest.param(-5000, 15, id="by a clock that was years behind"),
+        pytest.param(5000, 15, id="by a clock that was years ahead"),
+        pytest.param(17.5, 21, id="by a disk image that has reused a sequence number"),
+    ],
+)
+def test_an_upload_counts_from_the_next_midnight_unless_the_marks_contradict_its_time(stamped, day):
+    assert due_day(timeline(20), uploaded(10, stamped=stamped)) == day
+
+
+@pytest.mark.safety
+def test_an_upload_just_after_midnight_by_a_clock_that_is_behind_gets_its_full_days():
+    marks = Timeline([mark(10, 9), mark(11.2, 10)], [head(10)], at(20))
+    assert due_day(marks, uploaded(10)) == 14.2
+
+
+@pytest.mark.parametrize(
+    ("between", "day"),
+    [
+        pytest.param([], 14, id="all hosts were off"),
+        pytest.param([DISPUTE], 22, id="the servers disagreed"),
+        pytest.param([mark(2, 10)], 22, id="the clock fell back"),
+    ],
+)
+def test_after_days_without_a_mark_the_time_of_an_upload_counts_only_if_no_clock_was_in_doubt(between, day):
+    assert due_day(Timeline([mark(10, 9), *between, mark(19, 10)], [head(10)], at(30)), uploaded(10)) == day
+
+
+def test_an_upload_from_before_the_first_rule_counts_from_its_time_but_a_stored_file_does_not():
+    assert due_day(timeline(20, first=15), uploaded(2)) == 6
+    assert due_day(timeline(20, first=15), describe(uploaded(2), b"")) == 19
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("first_mark", [1, 15])
+@pytest.mark.parametrize("lamport", [14, 2], ids=["as the newest version", "at its old place"])
+def test_the_age_of_a_restored_version_starts_again(first_mark, lamport):
+    old = uploaded(2)
+    restored = replace(old, dot=Dot(LAPTOP, 14, 0), lamport=lamport, claim=bytes(16))
+    assert due_day(timeline(20, first_mark), restored, old, removed(old, 8)) == 19
+
+
+def test_a_longer_retention_does_not_make_a_version_younger():
+    old = uploaded(2)
+    renewed = replace(old, dot=Dot(LAPTOP, 14, 0), claim=bytes(16))
+    renewed = with_labels(renewed, replace(labels_of(old), renewal=(renewed.claim, old.id)))
+    assert due_day(timeline(20), renewed, old, removed(old, 14)) == 6
+
+
+@pytest.mark.safety
+def test_what_a_computer_wrote_while_it_was_offline_counts_from_its_return():
+    marks = [mark(day, day) for day in range(1, 10)]
+    version = describe(uploaded(2, dot=Dot(DESKTOP, 1, 0)), b"")
+    heads = [head(9), head(1, DESKTOP)]
+    assert due_day(Timeline(marks, heads, at(9.5)), version) == 14
+    assert due_day(Timeline([*marks, DayMark.of(heads, at(10), is_confirmed=True)], heads, at(20)), version) == 14
+
+
+def test_the_entries_of_a_merged_catalog_and_of_a_fork_get_an_age_too():
+    merged = describe(uploaded(5, dot=Dot(DESKTOP, 77, 0)), b"")
+    assert due_day(timeline(20), merged) == 10
+    first = first_number(CHAIN)
+    marks = [DayMark.of([head(first + day, CHAIN)], at(day), is_confirmed=True) for day in range(1, 20)]
+    forked = describe(uploaded(1, dot=Dot(LAPTOP, first + 6, 0)), b"")
+    assert due_day(Timeline(marks, [head(first + 20, CHAIN)], at(20)), forked) == 10
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize(
+    ("days", "today", "proven"),
+    [
+        pytest.param([1, 2, 3], 3.9, 3, id="steady"),
+        pytest.param([1, 2, 300], 300.5, 2, id="jumped ahead"),
+        pytest.param([1, 2, 300.99, 301], 301.1, 2, id="jumped ahead before midnight"),
+        pytest.param([1, 2, 300, 3], 4, 3, id="corrected"),
+    ],
+)
+def test_a_lone_computer_believes_only_the_time_that_its_clock_showed_a_day_ago(days, today, proven):
+    marks = [mark(day, 1, is_confirmed=False) for day in days]
+    assert Timeline(marks, [head(1)], at(today)).proven_time() == at(proven)
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize(("is_confirmed", "day"), [(False, 4004), (True, 5)])
+def test_all_ages_start_again_when_an_unconfirmed_clock_advances_by_years(is_confirmed, day):
+    marks = [mark(1, 0, is_confirmed=is_confirmed), mark(2, 1), mark(4000, 1, is_confirmed=is_confirmed)]
+    assert due_day(Timeline(marks, [head(1)], at(4002)), uploaded(1)) == day
+
+
+def test_the_marks_are_frozen():
+    def read(encoded):
+        return read_marks(notes_in([make_note("p", DAY_MARK, bytes.fromhex(encoded), Dot(LAPTOP, 1, 0), 1)]))
+
+    vectors = vectors_of("lifecycle")
+    assert read(vectors["mark"]) == read(vectors["grown_mark"]) == [mark(1, 7)]
+    assert (encode(mark(1, 7)).hex(), encode(DISPUTE).hex()) == (vectors["mark"], vectors["dispute"])
+    assert (mark(1, 7).path, DISPUTE.path) == (".capsa-days/00020001", ".capsa-days/00000000")
+    assert not any(map(read, vectors["marks_must_fail"]))
