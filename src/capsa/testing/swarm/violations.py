@@ -61,6 +61,8 @@ class Invariant(StrEnum):
     MOVES_WHOLLY = "a change of networks takes place wholly or not at all, and keeps all files and snapshots"
     NODES_AGREE = "computers of one owner that reach each other report the same"
     ONE_REGISTER = "on servers, each name behaves like one register"
+    NOTHING_EXPIRES_EARLY = "a lifecycle rule removes only what is due, and nothing that is retained"
+    DUE_OBJECTS_EXPIRE = "what is due expires, even while a host is lost"
     SILENCE_TOLD = "a computer names those that it cannot reach"
     CONFLICTS_TOLD = "exactly the versions that no later writer has seen are in conflict"
     INDEX_REBUILT = "the index is what the segments say"

@@ -51,7 +51,21 @@ class GrowthEvent(StrEnum):
     POWER = "switch a node off or on while data moves"
 
 
+class LifecycleEvent(StrEnum):
+    """What happens to a cluster whose buckets have lifecycle rules."""
+
+    WRITE = "store objects under lifecycle rules"
+    DELETE = "delete an object under lifecycle rules"
+    UPLOAD = "leave an upload unfinished"
+    RESTORE = "restore an expired object"
+    DAYS = "let days pass under lifecycle rules"
+    RACE = "change objects while they are being expired"
+    CLOCK = "give one server a wrong clock, and let it write"
+    POWER = "switch a node off or on under lifecycle rules"
+
+
 _SEEDS_PER_GROWTH: Final = 4
+_SEEDS_PER_LIFECYCLE: Final = 4
 _SEEDS_PER_QUORUM: Final = 2
 _SEEDS_PER_SHARED_KEY: Final = 8
 _SEEDS_PER_REMOTE_SITE: Final = 5
@@ -87,6 +101,8 @@ class ServersPlan(Struct, frozen=True):
     """The events of another last phase, in which all nodes have `offload_when_full`; empty if the run has none."""
     has_shared_key: bool = False
     """Whether a shared access key is added first, and removed amid the actions."""
+    lifecycle_events: tuple[LifecycleEvent, ...] = ()
+    """The events of a third last phase, in which buckets have lifecycle rules; empty if the run has none."""
 
 
 def draw_servers(seed: int) -> ServersPlan:
@@ -100,6 +116,7 @@ def draw_servers(seed: int) -> ServersPlan:
         Action(kind, rng.choice(homes), rng.choice(_PATHS)) for kind in (ActionKind.PUT, *drawn, ActionKind.COMPARE)
     )
     actions = _add_sicknesses(actions, homes, seeded_rng(seed, "sick servers"))
+    has_lifecycle = seed % _SEEDS_PER_LIFECYCLE == _SEEDS_PER_LIFECYCLE - 1
     return ServersPlan(
         seed,
         homes,
@@ -110,6 +127,7 @@ def draw_servers(seed: int) -> ServersPlan:
         quorum_events=() if seed % _SEEDS_PER_QUORUM else _draw_quorum_events(seeded_rng(seed, "quorum of servers")),
         growth_events=_draw_growth_events(seeded_rng(seed, "growth")) if seed % _SEEDS_PER_GROWTH == 1 else (),
         has_shared_key=seed % _SEEDS_PER_SHARED_KEY == _SEEDS_PER_SHARED_KEY - 1,
+        lifecycle_events=_draw_lifecycle_events(seeded_rng(seed, "lifecycle")) if has_lifecycle else (),
     )
 
 
@@ -123,6 +141,12 @@ def _draw_growth_events(rng: random.Random) -> tuple[GrowthEvent, ...]:
     events = [*others, GrowthEvent.CROWD, *[GrowthEvent.ADD] * rng.randint(1, 2)]
     rng.shuffle(events)
     return tuple(events)
+
+
+def _draw_lifecycle_events(rng: random.Random) -> tuple[LifecycleEvent, ...]:
+    weights = {**dict.fromkeys(LifecycleEvent, 1), LifecycleEvent.DAYS: 5, LifecycleEvent.RACE: 2}
+    weights |= {LifecycleEvent.WRITE: 2, LifecycleEvent.CLOCK: 2}
+    return LifecycleEvent.WRITE, *rng.choices(list(weights), list(weights.values()), k=rng.randint(8, 14))
 
 
 def _add_sicknesses(actions: Sequence[Action], homes: Sequence[str], rng: random.Random) -> tuple[Action, ...]:
@@ -147,3 +171,4 @@ def describe_servers(plan: ServersPlan) -> Iterator[str]:
         yield f"{action.home} {action.kind}{f' ({action.path})' * (action.kind in (ActionKind.PUT, ActionKind.REMOVE))}"
     yield from plan.quorum_events
     yield from plan.growth_events
+    yield from plan.lifecycle_events

@@ -46,7 +46,8 @@ type Value = int | None
 class Programs:
     """Sends single requests, and checks in the end that each name has behaved like one register."""
 
-    def __init__(self, servers: Servers, done: Counter[str]) -> None:
+    def __init__(self, servers: Servers, done: Counter[str], key: AccessKey = _KEY) -> None:
+        self._key = key
         self._servers = servers
         self._done = done
         self._rng = servers.world.rng
@@ -181,9 +182,9 @@ class Programs:
                 return CatalogContext(connection, await connection.contents())
 
             connection.link.caller, root = Caller.PROGRAM, connection.home.root
-            if (keys := AccessKeys(root)).find(_KEY.id) is None:
-                keys.add(_KEY)
-            guard = Guard(_KEY, keys, BackedUpFolders(root), connection.clock)
+            if (keys := AccessKeys(root)).find(self._key.id) is None:
+                keys.add(self._key)
+            guard = Guard(self._key, keys, BackedUpFolders(root), connection.clock)
             try:
                 return await work(ObjectView(guard, await look(), look, IntakeBuffers(DEFAULT_SHAPE)))
             finally:

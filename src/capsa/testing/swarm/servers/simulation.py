@@ -26,6 +26,7 @@ from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.results import RunResult, run_simulation
 from capsa.testing.swarm.servers.cluster import TICK_SECONDS, Answers, Servers, ask_everything
 from capsa.testing.swarm.servers.growth import GrowthTrial
+from capsa.testing.swarm.servers.lifecycle import LifecycleTrial
 from capsa.testing.swarm.servers.plans import Action, ActionKind, ServersPlan
 from capsa.testing.swarm.servers.quorum import QuorumTrial
 from capsa.testing.swarm.servers.shared_key import SharedKeyTrial
@@ -112,6 +113,8 @@ class ServersSimulation:
             await QuorumTrial(servers, self._done).run(self._plan.quorum_events)
         if self._plan.growth_events:
             await GrowthTrial(servers, self._plan.copies, self._done).run(self._plan.growth_events)
+        if self._plan.lifecycle_events:
+            await LifecycleTrial(servers, self._done).run(self._plan.lifecycle_events)
 
     async def _do(self, action: Action) -> None:
         servers, host = self._servers, self._servers.host(action.home)

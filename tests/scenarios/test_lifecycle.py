@@ -1,0 +1,284 @@
+"""Lifecycle rules on simulated servers, and on a computer that is alone."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.api.backup.mass_changes import accept_changes, look_for_changes
+from capsa.api.files.bin import list_bin, restore
+from capsa.api.lifecycle import passes
+from capsa.api.lifecycle.buckets import set_lifecycle
+from capsa.api.view.guard import BackedUpFolders
+from capsa.api.view.top_folders import make_top_folder
+from capsa.api.view.uploads import Uploads
+from capsa.core.access import LOCAL_ID_PREFIX, AccessKey, Right
+from capsa.core.catalog.labels import FolderRules, Labels, Versioning
+from capsa.core.catalog.lifecycle_rules import LifecycleRule, ObjectFilter
+from capsa.core.lifecycle.expiry import Lifecycle
+from capsa.errors import CapsaError, RefusedError
+from capsa.node.gossip.features import NodeFeatures
+from capsa.runtime import TaskGroup, concurrently
+from capsa.testing.swarm.servers.cluster import Servers
+from capsa.testing.swarm.servers.programs import Programs, in_one_piece
+from capsa.testing.world.world import simulate
+
+DAY = 86400
+KEY = AccessKey("app", LOCAL_ID_PREFIX + "APP", "secret", "", frozenset(Right), longest_lock=30 * DAY)
+TAGS = (("state", "old"),)
+TWO_DAYS = LifecycleRule("two days", days=2)
+
+
+class Store(Servers):
+    """Computers with a bucket `b`. The first day is day 0."""
+
+    async def begin(self, servers, versioning):
+        for home in servers:
+            self.grid.change(home, is_server=True)
+        await self.gather()
+        await self.settle()
+        self.programs = Programs(self, Counter(), KEY)
+        self.first_midnight = self.host("a").clock.now() // DAY * DAY
+        self.set_day(0.5)
+        await self.ask("a", lambda view: make_top_folder(view, "b", FolderRules(versioning)))
+
+    def set_day(self, day, *homes):
+        for clock in (self.host(home).clock for home in homes or self.homes):
+            clock.offset += self.first_midnight + day * DAY - clock.now()
+
+    async def ask(self, home, work):
+        if isinstance(outcome := await self.programs.ask(home, work), CapsaError):
+            raise outcome
+        return outcome
+
+    async def set_rules(self, *rules, home="a"):
+        await self.ask(home, lambda view: set_lifecycle(view, "b", rules))
+
+    async def write(self, *keys, home="a", retain_until=0):
+        async def write(view, key):
+            labels, data = Labels(md5=bytes(16), tags=TAGS), in_one_piece(key.encode())
+            await view.write(f"b/{key}", data, len, lambda: labels, retain_until=retain_until)
+
+        await self.ask(home, lambda view: concurrently(write(view, key) for key in keys))
+
+    async def apply(self, home="a"):
+        return await self.ask(home, lambda view: passes.apply_rules(view.sight.connection))
+
+    async def keys(self, home="a", *, history=False):
+        found = await self.ask(home, lambda view: view.listing("b/", "", "", 1000, history=history))
+        return [one.name.removeprefix("b/") for one in found for _ in one.layers]
+
+    async def keys_on(self, *days, home="a", history=False):
+        """Apply the rules on each of the days, and return what is left."""
+        for day in days:
+            self.set_day(day)
+            await self.apply(home)
+        return await self.keys(home, history=history)
+
+
+def run_in_store(scratch, homes="a b c", servers=None, versioning=Versioning.UNSET):
+    def decorate(story):
+        async def main(world):
+            store = Store(world, homes.split(), min(1, len(homes.split()) - 1), scratch)
+            await store.begin((homes if servers is None else servers).split(), versioning)
+            await story(store)
+
+        simulate(main, 0)
+
+    return decorate
+
+
+@pytest.mark.safety
+def test_an_object_expires_into_the_bin_while_its_host_is_lost_and_a_restore_gives_it_its_days_again(tmp_path):
+    @run_in_store(tmp_path)
+    async def _(store):
+        await store.set_rules(TWO_DAYS)
+        await store.write("k")
+        assert await store.keys_on(0.6, 1, 2) == ["k"]
+        await store.cut_power("a")
+        await store.settle()
+        assert await store.keys_on(2.99, home="b") == ["k"]
+        assert await store.keys_on(3.01, home="b") == []
+
+        async def restore_it(connection):
+            assert [one.key async for one in list_bin(connection, ("b/",))] == ["b/k"]
+            assert len([one async for one in restore(connection, [("b/k",)])]) == 1
+
+        await store.command("c", restore_it)
+        assert await store.keys_on(3.5, 4, 5, 6, home="b") == ["k"]
+        assert await store.keys_on(7.01, home="b") == []
+
+
+@pytest.mark.safety
+def test_a_wrong_clock_expires_nothing_early_on_the_host_that_expires_or_on_the_one_that_wrote(tmp_path):
+    @run_in_store(tmp_path)
+    async def _(store):
+        await store.set_rules(TWO_DAYS)
+        await store.write("right")
+        await store.keys_on(0.6, 1)
+        store.set_day(-300, "c")
+        await store.write("behind", home="c")
+        for day, wrong in ((2, 400), (2.99, 3.01)):
+            store.set_day(day)
+            store.set_day(wrong, "c")
+            for home in "ca":
+                await store.apply(home)
+            assert await store.keys() == ["behind", "right"]
+        assert await store.keys_on(3.01) == ["behind"]
+        assert await store.keys_on(5.01) == []
+
+
+@pytest.mark.safety
+def test_a_write_by_a_clock_that_is_behind_gets_its_days_although_no_majority_could_mark_them(tmp_path):
+    @run_in_store(tmp_path)
+    async def _(store):
+        await store.set_rules(TWO_DAYS)
+        await store.keys_on(0.6)
+        await store.cut_power("b")
+        await store.settle()
+        store.set_day(5.5, "a")
+        await store.apply()
+        await store.write("behind", home="c")
+        assert await store.keys_on(5.6, 6, 7) == ["behind"]
+        assert await store.keys_on(8) == []
+
+
+@pytest.mark.safety
+def test_a_lone_computer_expires_nothing_when_its_clock_jumps_ahead_and_goes_on_afterwards(tmp_path):
+    @run_in_store(tmp_path, "a", servers="")
+    async def _(store):
+        await store.set_rules(TWO_DAYS)
+        await store.write("k")
+        assert await store.keys_on(0.6, 100.2, 100.9, 1.1, 2.1, 3.1) == ["k"]
+        next_pass = await store.apply()
+        assert await store.keys_on((next_pass - store.first_midnight) / DAY + 0.001) == []
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("change", ["overwritten", "retagged", "rules removed", "backed up"])
+def test_what_changes_after_a_pass_has_found_it_due_does_not_expire(tmp_path, monkeypatch, change):
+    async def retag(view):
+        await view.set_tags((await view.layers("b/k"))[0], (), Right.DELETE)
+
+    @run_in_store(tmp_path, "a b")
+    async def _(store):
+        async def apply_amid_change(view):
+            async with TaskGroup() as group, view.sight.connection.link.recording:
+                group.create_task(passes.apply_rules(view.sight.connection))
+                await asyncio.sleep(5)
+                match change:
+                    case "overwritten":
+                        await store.write("k", home="b")
+                    case "retagged":
+                        await store.ask("b", retag)
+                    case "rules removed":
+                        await store.set_rules(home="b")
+                    case "backed up":
+                        monkeypatch.setattr(BackedUpFolders, "_in_settings", lambda _: frozenset({"b/k"}))
+
+        await store.set_rules(replace(TWO_DAYS, filter=ObjectFilter(tags=TAGS)))
+        await store.keys_on(0.6)
+        await store.write("k", "untouched")
+        # The objects are due at the time of day of their first mark, so the last pass commits nothing but the expiry.
+        await store.keys_on(1.2, 3.1)
+        store.set_day(3.3)
+        assert await store.keys() == ["k", "untouched"]
+        await store.ask("a", apply_amid_change)
+        assert await store.keys() == (["k"] if change in ("overwritten", "retagged") else ["k", "untouched"])
+
+
+@pytest.mark.safety
+def test_a_versioned_object_is_hidden_and_then_removed_with_its_marker_but_not_while_it_is_retained(tmp_path):
+    @run_in_store(tmp_path, "a b", versioning=Versioning.ENABLED)
+    async def _(store):
+        markers = LifecycleRule("markers", removes_lone_markers=True)
+        await store.set_rules(replace(TWO_DAYS, noncurrent_days=1), markers)
+        await store.write("plain")
+        await store.write("retained", retain_until=int(store.first_midnight + 9.5 * DAY))
+        assert await store.keys_on(0.6, 3.1) == []
+        assert await store.keys_on(4.1, history=True) == ["plain", "plain", "retained", "retained"]
+        assert await store.keys_on(5.2, 5.3, 9.4, history=True) == ["retained", "retained"]
+        assert await store.keys_on(10.1, 10.2, history=True) == []
+
+
+@pytest.mark.safety
+def test_a_rule_aborts_only_the_uploads_that_are_due_in_its_bucket_and_prefix(tmp_path):
+    @run_in_store(tmp_path, "a b")
+    async def _(store):
+        async def unfinished_on(day):
+            await store.keys_on(day)
+            return [one.name for one in await store.ask("b", lambda view: Uploads().all(view, ""))]
+
+        await store.ask("a", lambda view: make_top_folder(view, "c", FolderRules()))
+        await store.set_rules(LifecycleRule("uploads", filter=ObjectFilter(prefix="x"), upload_days=1))
+        for name in (names := ["b/x", "b/y", "c/x"]):
+            await store.ask("a", lambda view, name=name: Uploads().begin(view, name, (), 0, None))
+        assert await unfinished_on(0.6) == await unfinished_on(1.9) == names
+        assert await unfinished_on(2.1) == names[1:]
+
+
+@pytest.mark.safety
+def test_a_laptop_leaves_expiry_to_the_server_whose_rules_may_have_changed(tmp_path):
+    @run_in_store(tmp_path, "a b", servers="a")
+    async def _(store):
+        await store.write("k")
+        await store.set_rules(LifecycleRule("all", date=DAY))
+        assert await store.keys_on(1, 2, 3, home="b") == ["k"]
+        await store.stop("b")
+        assert await store.keys_on(4, 5) == []
+
+
+@pytest.mark.full
+def test_a_new_rule_raises_the_alarm_and_its_expiry_raises_none_once_it_is_acknowledged(tmp_path):
+    async def count_hits(connection):
+        return (await look_for_changes(connection, await connection.contents())).hit
+
+    @run_in_store(tmp_path, "a b")
+    async def _(store):
+        for day, hits in ((0, 30), (10, 0), (20, 0)):
+            await store.write(*(f"{day}/{number}" for number in range(30)))
+            await store.set_rules(TWO_DAYS)
+            for later in (0.6, 1.7, 2.8):
+                await store.keys_on(day + later)
+                assert await store.command("a", count_hits) == 0
+            assert await store.keys_on(day + 4) == []
+            assert await store.command("a", count_hits) == hits
+            if hits:
+                await store.command("a", lambda connection: accept_changes(connection, ""))
+            await store.keys_on(day + 10.5)
+
+
+@pytest.mark.full
+def test_a_pass_without_due_objects_examines_only_the_pages_that_have_changed(tmp_path, monkeypatch):
+    examined, next_change = [], Lifecycle.next_change
+    monkeypatch.setattr(Lifecycle, "next_change", lambda self, view: examined.append(view) or next_change(self, view))
+
+    @run_in_store(tmp_path, "a", servers="")
+    async def _(store):
+        await store.write(*(f"{number:04}" for number in range(900)))
+        await store.set_rules(replace(TWO_DAYS, days=10))
+        await store.keys_on(0.6)
+        assert len(examined) == 900
+        examined.clear()
+        await store.keys_on(1)
+        await store.write("0450 more")
+        await store.keys_on(2, 3)
+        assert 0 < len(examined) < 200
+        assert await store.keys_on(11, 12) == ["0450 more"]
+
+
+@pytest.mark.full
+def test_rules_wait_until_no_computer_runs_the_previous_release(tmp_path, monkeypatch):
+    @run_in_store(tmp_path, "a b", servers="")
+    async def _(store):
+        await store.set_rules(TWO_DAYS)
+        monkeypatch.setattr(NodeFeatures, "role_of", lambda self, node: None)
+        await store.stop("a")
+        store.start("a")
+        await store.settle()
+        with pytest.raises(RefusedError, match=r"runs capsa 0\.6\.0"):
+            await store.set_rules(replace(TWO_DAYS, days=3))
+        await store.set_rules()
