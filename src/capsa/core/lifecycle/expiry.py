@@ -40,7 +40,7 @@ class _Step(Struct, frozen=True):
     """One change that the rules make to a path's history, from a Unix time on."""
 
     time: int
-    removes: HistoryItem | None
+    ended: HistoryItem | None
     """The version or delete marker to remove; None to hide the current version behind a new delete marker."""
 
 
@@ -75,11 +75,11 @@ class Lifecycle:
         """Return the change that is due for a path. `marker` is a new delete marker, in case that one is needed."""
         due = [step for step in self._steps(view) if step.time <= now]
         # The oldest versions go first, so that none of them becomes current meanwhile.
-        ended = tuple(step.removes for step in reversed(due) if step.removes is not None)[:REMOVED_MAX]
+        ended = tuple(step.ended for step in reversed(due) if step.ended is not None)[:REMOVED_MAX]
         if (current := view.current) is None:
             return Edit(ended)
         uncovers_older = current in ended and current_without(view, ended) is not None
-        if not uncovers_older and all(step.removes is not None for step in due):
+        if not uncovers_older and all(step.ended is not None for step in due):
             return Edit(ended)
         is_null = self._versioning is not Versioning.ENABLED
         return Edit(ended, replace(marker, replaceable=is_null, on_folder=current.kind is Kind.FOLDER))
