@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import partial
 
 import pytest
+from botocore.exceptions import ClientError
 
-from tests.frontends.s3.conftest import ALL, Bucket, Program, far_from_aws, up
+from tests.frontends.s3.conftest import ALL, Bucket, Program, far_from_aws, refused, up
 from tests.frontends.s3.uploads import FIRST, Upload
 from tests.homes import stop_all
 from tests.releases.capsas import PREVIOUS, TODAY, released, until
@@ -75,5 +77,38 @@ def test_the_s3_server_of_the_previous_release_serves_objects_with_tags_in_a_buc
             network.ask("ann", "mv", f"{new.name}/k", f"{new.name}/moved")
             until(lambda: new.names() == ["last", "moved"], "the released computer's move")
             assert new.get_object_tagging(Key="moved")["TagSet"] == tags
+        finally:
+            stop_all(list(network.nodes.values()))
+
+
+@pytest.mark.big
+def test_lifecycle_rules_wait_for_the_upgrade_of_a_computer_that_would_drop_them(tmp_path):
+    network = Network(tmp_path)
+    rules = [{"ID": "old", "Status": "Enabled", "Filter": {}, "Expiration": {"Days": 1}}]
+    with far_from_aws():
+        try:
+            network.capsas |= {"ann": released(PREVIOUS), "laptop": TODAY}
+            (tmp_path / "phrase").write_text(network.ask("ann", "init", "--name", "Ann", "--copies", "1")["phrase"])
+            network.up("ann")
+            network.ask("laptop", "recover", network.ask("ann", "card")["card"], "--phrase-file", tmp_path / "phrase")
+            network.nodes["laptop"] = up(tmp_path / "laptop")
+            network.meet()
+            bucket = Program(tmp_path / "laptop", network.nodes["laptop"].s3, "--all-folders", *ALL).bucket()
+
+            def try_to_set_rules():
+                bucket.put_bucket_lifecycle_configuration(LifecycleConfiguration={"Rules": rules})
+                return True
+
+            def are_accepted():
+                with suppress(ClientError):
+                    return try_to_set_rules()
+
+            with refused("InvalidRequest"):
+                try_to_set_rules()
+            stop_all([network.nodes.pop("ann")])
+            network.capsas["ann"] = TODAY
+            network.up("ann")
+            until(are_accepted, "the news of the upgrade")
+            assert bucket.get_bucket_lifecycle_configuration()["Rules"] == rules
         finally:
             stop_all(list(network.nodes.values()))

@@ -19,8 +19,7 @@ from capsa.core.access import LOCAL_ID_PREFIX, AccessKey, Right
 from capsa.core.catalog.labels import FolderRules, Labels, Versioning
 from capsa.core.catalog.lifecycle_rules import LifecycleRule, ObjectFilter
 from capsa.core.lifecycle.expiry import Lifecycle
-from capsa.errors import CapsaError, RefusedError
-from capsa.node.gossip.features import NodeFeatures
+from capsa.errors import CapsaError
 from capsa.runtime import TaskGroup, concurrently
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.swarm.servers.programs import Programs, in_one_piece
@@ -268,17 +267,3 @@ def test_a_pass_without_due_objects_examines_only_the_pages_that_have_changed(tm
         await store.keys_on(2, 3)
         assert 0 < len(examined) < 200
         assert await store.keys_on(11, 12) == ["0450 more"]
-
-
-@pytest.mark.full
-def test_rules_wait_until_no_computer_runs_the_previous_release(tmp_path, monkeypatch):
-    @run_in_store(tmp_path, "a b", servers="")
-    async def _(store):
-        await store.set_rules(TWO_DAYS)
-        monkeypatch.setattr(NodeFeatures, "role_of", lambda self, node: None)
-        await store.stop("a")
-        store.start("a")
-        await store.settle()
-        with pytest.raises(RefusedError, match=r"runs capsa 0\.6\.0"):
-            await store.set_rules(replace(TWO_DAYS, days=3))
-        await store.set_rules()

@@ -103,11 +103,13 @@ class Expiry:
             self._paused_until = loop_time() + _EXPIRY_PAUSE_S
             unlocked = replace(connection, opened=await open_unattended(connection))
             from capsa.api.lifecycle.passes import apply_rules
+            from capsa.api.publications.renewal import renewing
 
             # An expiry needs the same quorum as the deletion by a program that it stands for.
             connection.link.caller = Caller.PROGRAM
             try:
-                self._idle = now, await apply_rules(unlocked)
+                async with renewing(unlocked):
+                    self._idle = now, await apply_rules(unlocked)
                 self._heads = heads
             finally:
                 unlocked.catalog.clear()

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 from email.utils import format_datetime
 
 import pytest
 
+from capsa.api.chores import Expiry
+from capsa.api.runtime import SystemClock
 from capsa.frontends.s3 import documents
 from capsa.frontends.s3.errors import S3Error
 from capsa.frontends.s3.lifecycle import parse_configuration
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.s3.conftest import Bucket, Program, refused
+from tests.frontends.s3.hosts import cluster
 
 TAG = {"Key": "state", "Value": "old"}
 WEEK = {"ID": "a week", "Status": "Enabled", "Filter": {"Prefix": "logs/"}, "Expiration": {"Days": 7}}
@@ -176,3 +180,25 @@ def test_the_doctor_lists_the_rules_and_says_which_are_not_acknowledged(program,
     assert listed() == [("note", message)]
     run_well(program.home, "acknowledge", bucket.name)
     assert listed() == [("ok", message)]
+
+
+@pytest.mark.full
+def test_the_request_of_minios_client_is_answered(program, bucket):
+    configure(bucket, [WEEK])
+    assert b"<Days>7</Days>" in program.ask("GET", f"/{bucket.name}/?lifecycle=&withUpdatedAt=true").body
+
+
+@pytest.mark.full
+def test_the_job_of_a_node_expires_objects_but_no_file_of_a_backup_in_the_same_bucket(tmp_path):
+    (folder := tmp_path / "folder").mkdir()
+    (folder / "file").write_text("backed up")
+    with cluster(tmp_path, 2, 1, are_servers=True) as hosts:
+        key = run_well(hosts[0].home, "access", "add", "app", "--all-folders", "--can", "read,add,delete").last
+        bucket = hosts[0].program(key).bucket()
+        bucket.put("logs/a")
+        run_well(hosts[0].home, "backup", str(folder), "--as", f"{bucket.name}/logs/backup")
+        configure(bucket, [WEEK | {"Expiration": {"Date": datetime(2020, 1, 1, tzinfo=UTC)}}])
+        assert "Expiration" not in bucket.head_object(Key="logs/backup/file")
+        asyncio.run(Expiry(hosts[1].home, SystemClock()).run_if_due())
+        assert bucket.names() == ["logs/backup/file"]
+        bucket.delete_bucket_lifecycle()

@@ -7,6 +7,7 @@ because a filter that lost a condition would expire more than its author has mea
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Awaitable
 from typing import Final
 from urllib.parse import quote
 from wsgiref.handlers import format_date_time
@@ -20,13 +21,16 @@ from capsa.core.catalog.lifecycle_rules import DAYS_MAX, FilterForm, LifecycleRu
 from capsa.core.encoding import encode
 from capsa.core.files.names import PATH_SIZE_MAX
 from capsa.core.lifecycle.ages import DAY_SECONDS
+from capsa.core.lifecycle.expiry import Deadline
 from capsa.core.uploads import Upload
 from capsa.core.xml_reader import Element
+from capsa.errors import CapsaError
 from capsa.frontends.s3.documents import TIME_MAX, element, fields, malformed, parse_time, read_name, show_time
 from capsa.frontends.s3.errors import S3Error, not_implemented
 from capsa.frontends.s3.messages import Response, parse_number, xml_response
 from capsa.frontends.s3.operations import Call, Level, Operations
 from capsa.frontends.s3.tags import parse_tags
+from capsa.suppression import suppress_and_log
 
 _RULES_MAX: Final = 1000
 _ID_LENGTH_MAX: Final = 255
@@ -42,7 +46,8 @@ _TRANSITION_DEFAULT: Final = {"x-amz-transition-default-minimum-object-size": "a
 operations = Operations()
 
 
-@operations.add("GetBucketLifecycleConfiguration", "GET", Level.BUCKET, "lifecycle")
+# MinIO's client always sends `withUpdatedAt`, and does without the header for which that asks.
+@operations.add("GetBucketLifecycleConfiguration", "GET", Level.BUCKET, "lifecycle", "withUpdatedAt")
 async def get_lifecycle(call: Call) -> Response:
     if not (rules := (await call.view.rules(call.request.bucket)).lifecycle):
         raise S3Error("NoSuchLifecycleConfiguration", "This bucket has no lifecycle configuration.")
@@ -64,7 +69,7 @@ async def delete_lifecycle(call: Call) -> Response:
 
 async def expiration_headers(call: Call, version: VersionEntry) -> dict[str, str]:
     """Return the header that says when the request's object expires, given its current version; none if never."""
-    if (deadline := await call.forecasts.expiry_of(call.view, call.request.name, version)) is None:
+    if (deadline := await _if_known(call.forecasts.expiry_of(call.view, call.request.name, version))) is None:
         return {}
     date = _show_date(deadline.time - deadline.time % DAY_SECONDS)
     return {"x-amz-expiration": f'expiry-date="{date}", rule-id="{quote(deadline.rule.id)}"'}
@@ -72,9 +77,15 @@ async def expiration_headers(call: Call, version: VersionEntry) -> dict[str, str
 
 async def abort_headers(call: Call, upload: Upload) -> dict[str, str]:
     """Return the headers that say when a rule aborts an unfinished upload; none if no rule does."""
-    if (deadline := await call.forecasts.abort_of(call.view, upload)) is None:
+    if (deadline := await _if_known(call.forecasts.abort_of(call.view, upload))) is None:
         return {}
     return {"x-amz-abort-date": _show_date(deadline.time), "x-amz-abort-rule-id": quote(deadline.rule.id, safe="/ ")}
+
+
+async def _if_known(forecast: Awaitable[Deadline | None]) -> Deadline | None:
+    with suppress_and_log(CapsaError, reason="The request has succeeded, and its response only lacks the date."):
+        return await forecast
+    return None
 
 
 def _show_date(time: int) -> str:
