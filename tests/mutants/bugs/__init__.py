@@ -6,6 +6,7 @@ from typing import Final
 
 from tests.mutants.bugs.client import CLIENT
 from tests.mutants.bugs.disk import DISK
+from tests.mutants.bugs.lifecycle import LIFECYCLE
 from tests.mutants.bugs.members import MEMBERS
 from tests.mutants.bugs.node import NODE
 from tests.mutants.bugs.packs import PACKS
@@ -27,4 +28,5 @@ BUGS: Final[tuple[Mutant, ...]] = (
     *YEARS,
     *TARGETS,
     *SERVERS,
+    *LIFECYCLE,
 )
