@@ -194,7 +194,15 @@ async def flat_task_group() -> AsyncIterator[TaskGroup]:
         async with TaskGroup() as group:
             yield group
     except BaseExceptionGroup as errors:
-        raise leading(errors) from None
+        error = leading(errors)
+    else:
+        return
+    # The error must refer neither to its group nor, through this frame, to itself. Such a reference cycle would keep
+    # the data of all callers in memory until the garbage collector runs.
+    try:
+        raise error from None
+    finally:
+        del error
 
 
 async def in_parallel[T, R](job: Callable[[T], Awaitable[R]], items: Collection[T], at_once: int = 16) -> list[R]:

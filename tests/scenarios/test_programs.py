@@ -13,9 +13,8 @@ import pytest
 from capsa.api.view.top_folders import change_rules, cors_rules_of
 from capsa.client.commit.holders import NoHolderError
 from capsa.client.commit.recorder import CatalogTransaction
-from capsa.client.encode.intake import PLAIN_BUFFERS
 from capsa.core.access import Right
-from capsa.core.catalog.labels import CorsRule, FolderRules, Labels, labels_of
+from capsa.core.catalog.labels import CorsRule, FolderRules, labels_of
 from capsa.errors import CapsaError, LostConnectionError
 from capsa.testing.world.inspection import holdings, lose_disk
 from tests.node.network import noise
@@ -82,24 +81,6 @@ def test_a_stream_of_writes_leaves_its_replaced_pages_to_later_heads(tmp_path, m
         assert 31 < len(await holdings(street.grid, "bob")) <= 31 + 8
 
     in_street(tmp_path, main)
-
-
-def test_senders_that_stall_do_not_stop_the_others(tmp_path):
-    async def stalling():
-        yield noise(70_000)
-        await asyncio.Event().wait()
-
-    async def work(program):
-        writes = ((await program.view()).write("b/slow", stalling(), len, Labels) for _ in range(PLAIN_BUFFERS))
-        stalled = [asyncio.create_task(write) async for write in writes]
-        await asyncio.sleep(1)
-        async with asyncio.timeout(60):
-            await program.put("b/k", noise(70_000))
-        for task in stalled:
-            task.cancel()
-        await asyncio.wait(stalled)
-
-    in_street(tmp_path, lambda street: street.run("ann", work))
 
 
 def test_two_computers_agree_on_what_is_hidden(tmp_path):

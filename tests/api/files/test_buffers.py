@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import io
 import tarfile
+import threading
 from array import array
+from contextlib import suppress
 
 import pytest
 
@@ -13,7 +15,9 @@ import capsa
 from capsa.api.files.put import NewFile
 from capsa.api.files.stream_bridge import AHEAD_MAX
 from capsa.client.encode.shared_writes import RECEIVED_SIZE_MAX, WHOLE_SIZE_MAX
-from capsa.errors import CapsaError, NotFoundError, UsageError
+from capsa.core.files.pages import CHUNK_SIZE
+from capsa.errors import CapsaError, ChangedError, NotFoundError, UsageError
+from tests.memory import tracing_buffers
 from tests.node.network import noise
 
 pytestmark = pytest.mark.gate
@@ -148,3 +152,54 @@ async def test_a_tar_archive_is_whole_in_a_stream_with_short_writes(client, film
 async def test_a_tar_archive_fails_in_a_stream_that_takes_nothing(client, film):
     with pytest.raises(UsageError, match="takes no more"):
         await client.restore_as_tar("docs", RawStream(limit=0))
+
+
+async def test_a_slow_stream_gives_its_reservation_back_and_starts_no_thread(client, monkeypatch):
+    # Otherwise the reservations would lapse by themselves.
+    monkeypatch.setattr("capsa.client.encode.shared_writes.RECEIVING_SECONDS", 3600)
+    count = RECEIVED_SIZE_MAX // WHOLE_SIZE_MAX + 1
+    stalled, continuing = asyncio.Barrier(count + 1), asyncio.Event()
+
+    async def pieces():
+        yield noise(70_000)
+        await stalled.wait()
+        await continuing.wait()
+
+    await client.write("first", b"")
+    threads = threading.active_count()
+    async with asyncio.timeout(60), asyncio.TaskGroup() as group:
+        for number in range(count):
+            group.create_task(client.write(f"slow/{number}", pieces()))
+        await stalled.wait()
+        assert threading.active_count() < threads + count
+        continuing.set()
+    assert await client.read("slow/0") == noise(70_000)
+
+
+@pytest.mark.parametrize("size", [100_000, WHOLE_SIZE_MAX + 2_000_000])
+@pytest.mark.parametrize("is_text", [False, True])
+async def test_an_aborted_stream_frees_its_memory_without_the_cycle_collector(client, size, is_text):
+    content = noise(size // 2).hex().encode() if is_text else noise(size)
+
+    async def pieces():
+        for start in range(0, size, 100_000):
+            yield content[start : start + 100_000]
+        raise ChangedError("The connection broke.")
+
+    async def abort():
+        with suppress(ChangedError):
+            await client.write("file", pieces())
+            pytest.fail("The write has succeeded.")
+        await client.write("other", b"", new_version=True)
+
+    await abort()
+    with tracing_buffers() as buffer_bytes:
+        await abort()
+        assert buffer_bytes() < 100_000
+
+
+async def test_a_piece_of_a_download_does_not_keep_the_read_ahead_buffer_in_memory(client):
+    await client.write("file", noise(4 * CHUNK_SIZE))
+    file = await client.open("file")
+    sizes = {memoryview(piece.obj).nbytes async for piece in file.pieces(range(file.size), 256 * 1024)}
+    assert max(sizes) < 2 * CHUNK_SIZE

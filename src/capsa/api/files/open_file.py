@@ -100,7 +100,11 @@ class AsyncStoredFile:
         async with self:
             self._position, self._end = wanted.start, wanted.stop
             while self._position < wanted.stop:
-                yield await self.read_some(min(wanted.stop - self._position, size_max))
+                piece = await self.read_some(min(wanted.stop - self._position, size_max))
+                if len(self._buffer) > _FIRST_SIZE:
+                    # A download that hangs would keep the whole buffer in memory through a view of it.
+                    piece = memoryview(piece.tobytes())
+                yield piece
 
     async def read(self, size: int | None = -1) -> bytes:
         """Read `size` bytes, or fewer at the end of the file. By default, read to the end."""

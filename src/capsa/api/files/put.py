@@ -5,11 +5,11 @@ from __future__ import annotations
 import io
 import math
 import os
+import traceback
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from functools import partial
 from typing import Final, TypedDict
 
 from msgspec import Struct
@@ -21,7 +21,7 @@ from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, PutRun, stored_or_raise
 from capsa.api.files.small_changes import may_write_whole, write_whole
 from capsa.api.files.sources import PutSources, is_folder, make_sources, stored_path_of
-from capsa.api.files.stream_bridge import StreamBridge, bridge_stream
+from capsa.api.files.stream_bridge import AHEAD_MAX, StreamBridge, bridge_stream
 from capsa.api.home.connection import CommandContext
 from capsa.api.keywords import check_keywords
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow
@@ -30,6 +30,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.changes import CONDITION_UNKNOWN
 from capsa.client.commit.holders import NoHolderError, lacks_remote_copy
+from capsa.client.encode.pace import HEAD_SIZE_MAX
 from capsa.client.encode.shared_writes import RECEIVING_SECONDS, WHOLE_SIZE_MAX
 from capsa.client.scan.jobs import Job, Progress, ignore_progress
 from capsa.client.scan.jobs import PutOptions as PutOptions  # noqa: PLC0414 - re-exported for the frontends
@@ -38,12 +39,12 @@ from capsa.client.scan.walk import only_in_cloud
 from capsa.core.control.commands import Greet
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import check_new_path
-from capsa.core.files.pages import DEFAULT_SHAPE, INLINE_SIZE_MAX
+from capsa.core.files.pages import CHUNK_SIZE, DEFAULT_SHAPE, INLINE_SIZE_MAX
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.snapshots.moments import parse_retention
 from capsa.errors import CapsaError, SurpriseError, UsageError, WrongTypeError
 from capsa.platform.machine.paths import in_disk_case
-from capsa.runtime import Lane
+from capsa.runtime import Lane, loop_time
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _READ_SIZE: Final = 256 * 1024
@@ -122,7 +123,7 @@ async def put_sources(
         (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)
         files.catalog.expect(sources.stored_path, expected)
     files.catalog.needs_holder, files.catalog.asked_copies = options.needs_holder, options.copies
-    files.catalog.join_group = partial(connection.commits.submit, files.catalog) if is_grouped else None
+    files.catalog.join_group = connection.commits.submit if is_grouped else None
     async for result in run.preview(files) if dry_run else run.put(files, progress):
         if options.needs_holder and isinstance(result, StoredFile) and result.unchanged and _is_alone(result):
             yield FailedFile(result.key, NoHolderError(result.key))
@@ -256,7 +257,12 @@ async def write(
                 return stored
             job = _job_of_bytes(stored_path, whole, mtime_ns)
         sources = PutSources(stored_path=stored_path, streams=[job])
-        return await _put_single(connection, sources, put_options, progress, expected, is_grouped=True)
+        try:
+            return await _put_single(connection, sources, put_options, progress, expected, is_grouped=True)
+        except CapsaError as error:
+            # The error was passed on as a value, so its frames refer to it. That cycle would hold the put's buffers.
+            traceback.clear_frames(error.__traceback__)
+            raise
 
 
 async def _receive_stream(
@@ -268,13 +274,25 @@ async def _receive_stream(
     stack: AsyncExitStack,
 ) -> bytes | Source:
     """Return all bytes of a short and fast stream, or else a source that reads it. `stack` holds its memory budget."""
-    if await may_write_whole(connection, stored_path, options):
-        reservation = await stack.enter_async_context(connection.writes.receiving())
-        whole = await bridge.take_whole(RECEIVING_SECONDS)
-        reservation.keep(len(whole or b""))
-        if whole is not None:
-            return whole
-    return StreamSource(bridge, mtime_ns=mtime_ns)
+    source = StreamSource(bridge, mtime_ns=mtime_ns)
+    if not await may_write_whole(connection, stored_path, options):
+        return source
+    deadline = math.inf
+    while bridge.has_ended or bridge.size < CHUNK_SIZE or loop_time() < deadline:
+        async with AsyncExitStack() as turn:
+            reservation = await turn.enter_async_context(connection.writes.receiving())
+            deadline = min(deadline, loop_time() + RECEIVING_SECONDS)
+            await bridge.buffer_while_fast()
+            if (whole := bridge.take_whole()) is not None:
+                reservation.keep(len(whole))
+                await stack.enter_async_context(turn.pop_all())
+                return whole
+        if bridge.has_ended or bridge.size > AHEAD_MAX:
+            break
+        # A slow sender is awaited without a reservation. It gets no threads before they have a chunk to work on.
+        await bridge.buffer_more(HEAD_SIZE_MAX, None if bridge.size < CHUNK_SIZE else deadline - loop_time())
+    bridge.allow(AHEAD_MAX)
+    return source
 
 
 async def _receive_file(

@@ -11,9 +11,10 @@ from typing import Final
 
 from capsa.api.files.content import BytesLike
 from capsa.api.runtime import ThreadWorkers
+from capsa.client.encode.pace import PaceWatch
 from capsa.client.encode.shared_writes import WHOLE_SIZE_MAX
 from capsa.client.scan.sources import view_of_bytes
-from capsa.errors import ChangedError
+from capsa.errors import CapsaError, ChangedError
 from capsa.runtime import start_task, wait_at_most
 
 AHEAD_MAX: Final = WHOLE_SIZE_MAX
@@ -35,6 +36,7 @@ async def bridge_stream(pieces: AsyncIterable[BytesLike]) -> AsyncIterator[tuple
         feeding.cancel()
         await asyncio.wait([feeding])
         workers.close()
+        stream.close()
 
 
 async def _feed(stream: StreamBridge, pieces: AsyncIterable[BytesLike]) -> None:
@@ -62,6 +64,8 @@ class StreamBridge:
         """Set when the reader begins."""
         self._stopped = asyncio.Event()
         """Set when the stream has ended, or the sender has had to wait for the reader."""
+        self._ahead_max = AHEAD_MAX
+        self._pace: PaceWatch | None = None
         self._changed = Condition()
         self._pieces: deque[memoryview] = deque()
         self._size = 0
@@ -85,10 +89,12 @@ class StreamBridge:
         with self._changed:
             self._pieces.append(memoryview(piece))
             self._size += len(piece)
-            full = self._size > AHEAD_MAX
+            full = self._size > self._ahead_max
             if full:
                 self._room.clear()
             self._changed.notify()
+        if self._pace is not None:
+            self._pace.note_received(len(piece))
         if full:
             self._stopped.set()
             await self._room.wait()
@@ -101,19 +107,60 @@ class StreamBridge:
                 self._changed.notify()
         self._stopped.set()
 
-    async def take_whole(self, seconds: float) -> bytes | None:
-        """Return the whole stream if it ends within this time and within `AHEAD_MAX` bytes.
-
-        Otherwise return None, and leave its bytes and any error to the reader.
-        """
-        self.wanted.set()
-        await wait_at_most(seconds, self._stopped)
+    def close(self) -> None:
+        """Free the unread bytes, and replace the sender's error, whose traceback refers to this object."""
         with self._changed:
-            if not self._ended or self._error is not None:
-                return None
-            whole = b"".join(self._pieces)
             self._pieces.clear()
-            return whole
+            self._ended, self._error = True, ChangedError("The data is no longer read.", "Send the data again.")
+
+    # --- before the reader begins
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether the sender has delivered its last byte, or has failed."""
+        return self._ended
+
+    @property
+    def size(self) -> int:
+        """Return the number of buffered bytes."""
+        return self._size
+
+    async def buffer_more(self, size: int, seconds: float | None = None) -> None:
+        """Let the sender add about `size` bytes, and wait for these or for the end, but for `seconds` at most."""
+        self.allow(min(self._size + size, AHEAD_MAX))
+        await wait_at_most(seconds, self._stopped)
+
+    async def buffer_while_fast(self) -> None:
+        """Buffer the stream until it has ended, the buffer is full, or the sender proves to be slow."""
+        self._pace = PaceWatch(self._stopped.set)
+        try:
+            await self.buffer_more(AHEAD_MAX)
+        finally:
+            self._pace.stop()
+            self._pace = None
+
+    def allow(self, size: int) -> None:
+        """Let the sender continue until more than `size` bytes are buffered."""
+        self._ahead_max = size
+        self.wanted.set()
+        if not self._ended and self._size <= size:
+            self._stopped.clear()
+            self._room.set()
+
+    def take_whole(self) -> bytes | None:
+        """Return the whole stream if it has ended, and otherwise None.
+
+        The sender's error is raised if it is a `CapsaError`. Any other is left to the reader, which converts it.
+        """
+        if isinstance(self._error, CapsaError):
+            raise self._error
+        if not self._ended or self._error is not None:
+            return None
+        whole = b"".join(self._pieces)
+        self._pieces.clear()
+        return whole
+
+    # --- for the reader
 
     def readinto(self, buffer: memoryview) -> int:
         """Wait for bytes, and move some into the buffer; 0 at the end."""

@@ -56,7 +56,7 @@ class Catalog:
         self._out_of_reach: set[ClaimId] = set()
         """The claims of the versions that are treated as lost, although an offline node may still have their data."""
         self._expected: dict[str, Expected] = {}
-        self.join_group: Callable[[Change], Awaitable[Changed]] | None = None
+        self.join_group: Callable[[Catalog, Change], Awaitable[Changed]] | None = None
         """Submits a change to a group commit. If it is set, a put of one file may share its commit."""
         self.needs_holder = False
         """Whether new versions are refused unless they have a copy outside this computer."""
@@ -173,7 +173,7 @@ class Catalog:
     async def add_in_group(self, change: Change) -> Stored:
         """Claim and commit an uploaded version together with concurrent writes, or raise its error."""
         assert self.join_group is not None
-        [(stored, _)] = await self._outcomes([change], {change.path: await self.join_group(change)}, {})
+        [(stored, _)] = await self._outcomes([change], {change.path: await self.join_group(self, change)}, {})
         return stored
 
     async def _outcomes(

@@ -19,6 +19,7 @@ from capsa.client.claim.signer import Block, OpenClaim
 from capsa.client.commit.budgets import memory_budget
 from capsa.client.commit.changes import NewVersion
 from capsa.client.commit.writer import Catalog
+from capsa.client.encode.pace import HEAD_SIZE_MAX, PaceWatch
 from capsa.client.encode.sealer import Chunk, SealedFile, seal_chunk
 from capsa.client.encode.upload import BUFFERS, Buffers, Upload
 from capsa.client.files.media import HEAD_SIZE, media_type_of
@@ -33,8 +34,6 @@ from capsa.runtime import Lane, Workers
 
 PLAIN_BUFFERS: Final = 24
 """The number of plaintext chunk buffers that all concurrent uploads share. Further uploads wait for a buffer."""
-LOAN_SECONDS: Final = 3.0
-"""How long a slow upload may tie up buffers of the shared pool. It then keeps them, and the pool gets new buffers."""
 FILE_MODE: Final = 0o644
 FOLDER_MODE: Final = 0o755
 
@@ -82,6 +81,8 @@ class IntakeBuffers:
         self.sealed = Buffers(BUFFERS, sealed_size(shape.chunk_size))
         self.unsent = memory_budget()
         self.senders = 0
+        self.slow_senders = 0
+        """The number of those `senders` that did not keep pace when they last filled a buffer."""
         self._last_ns = 0
 
     def unique_time(self, now: float) -> int:
@@ -97,21 +98,38 @@ class IntakeBuffers:
 class _BorrowedBuffers:
     """Buffers borrowed from a pool.
 
-    If they are not filled within `LOAN_SECONDS`, they stop counting against the pool.
+    If their sender is slow, they do not count against the pool until they are full, and `note_slow` is called.
     """
 
-    def __init__(self, pool: Buffers, buffers: Sequence[bytearray]) -> None:
+    def __init__(self, pool: Buffers, buffers: Sequence[bytearray], note_slow: Callable[[bool], None]) -> None:
         self._pool = pool
-        self._buffers = buffers
-        self.filling = asyncio.get_running_loop().call_later(LOAN_SECONDS, self.end)
+        self._note_slow = note_slow
+        self._is_counted = True
+        self.buffers = buffers
+        self.pace = PaceWatch(self._lapse)
+
+    def _lapse(self) -> None:
+        self._is_counted = False
+        self._pool.give(self.buffers, reusable=False)
+        self._note_slow(True)
+
+    async def note_filled(self) -> None:
+        """Stop watching the sender, and wait until the buffers count against the pool."""
+        self.pace.stop()
+        if self._is_counted:
+            self._note_slow(False)
+        else:
+            await self._pool.adopt(len(self.buffers))
+            self._is_counted = True
 
     def end(self, sending: asyncio.Task[None] | None = None) -> None:
         """Return the buffers to the pool, at most once. They are reused only if the task `sending` has succeeded."""
-        self.filling.cancel()
-        if self._buffers:
+        self.pace.stop()
+        if self._is_counted:
             is_done = sending is not None and not sending.cancelled() and sending.exception() is None
-            self._pool.give(self._buffers, reusable=is_done)
-            self._buffers = ()
+            self._pool.give(self.buffers, reusable=is_done)
+        self._is_counted = False
+        self.buffers = ()
 
 
 class Intake:
@@ -128,6 +146,7 @@ class Intake:
         self._room = room
         self._to = destination
         self._rest = memoryview(b"")
+        self._is_slow = False
         self._unsent: list[Block] = []
         self._held = 0
         """The bytes of the shared memory budget that the unsent chunks occupy."""
@@ -182,6 +201,7 @@ class Intake:
     async def _take(
         self, pieces: AsyncIterator[Buffer], observe: Observer, *, is_file: bool, route: Route = Route.HOME
     ) -> list[BlockRef]:
+        await self._receive_head(pieces)
         refs, to, room = list[BlockRef](), self._to, self._room
         upload = Upload(self._link, self._signer, OpenClaim(to.claim, to.copies), part_blocks=sys.maxsize, route=route)
         sending: asyncio.Task[None] | None = None
@@ -189,12 +209,13 @@ class Intake:
         try:
             async with upload:
                 while await self._has_more(pieces):
-                    is_crowded = BATCH_MAX * room.senders > PLAIN_BUFFERS
-                    buffers = await room.plain.take(1 if is_crowded else upload.per_message)
-                    loan = _BorrowedBuffers(room.plain, buffers)
+                    # Slow senders do not make the messages of a fast sender smaller.
+                    rivals = room.senders if self._is_slow else room.senders - room.slow_senders
+                    count = 1 if BATCH_MAX * rivals > PLAIN_BUFFERS else upload.per_message
+                    loan = _BorrowedBuffers(room.plain, await room.plain.take(count), self._note_slow)
                     try:
-                        chunks = [await self._fill(memoryview(buffer), pieces) for buffer in buffers]
-                        loan.filling.cancel()
+                        chunks = [await self._fill(memoryview(buffer), pieces, loan.pace) for buffer in loan.buffers]
+                        await loan.note_filled()
                         if sending is not None:
                             await sending
                         # A longer file is sent to its end, so that the connection to the holders is never idle.
@@ -209,9 +230,31 @@ class Intake:
                         self._keep(chunks, observe, refs) if is_kept else self._send(chunks, observe, upload, refs)
                     )
                     sending.add_done_callback(loan.end)
+                    # The sender may pause now, and must not keep these buffers from being freed.
+                    del chunks
+        except BaseException:
+            room.plain.free_unused()
+            room.sealed.free_unused()
+            raise
         finally:
+            self._note_slow(False)
             room.senders -= 1
+            # A failed task refers to its error, whose traceback refers to this frame.
+            sending = None
         return refs
+
+    def _note_slow(self, is_slow: bool) -> None:
+        self._room.slow_senders += is_slow - self._is_slow
+        self._is_slow = is_slow
+
+    async def _receive_head(self, pieces: AsyncIterator[Buffer]) -> None:
+        """Collect the first bytes in a growing buffer, so that an upload that soon hangs or breaks needs no other."""
+        if await self._has_more(pieces) and len(self._rest) < HEAD_SIZE_MAX // 2:
+            head = bytearray(self._rest)
+            self._rest = memoryview(b"")
+            while len(head) < HEAD_SIZE_MAX and (piece := await anext(pieces, None)) is not None:
+                head += piece
+            self._rest = memoryview(head)
 
     async def _has_more(self, pieces: AsyncIterator[Buffer]) -> bool:
         while not self._rest:
@@ -220,12 +263,13 @@ class Intake:
             self._rest = memoryview(piece)
         return True
 
-    async def _fill(self, buffer: memoryview, pieces: AsyncIterator[Buffer]) -> Chunk:
+    async def _fill(self, buffer: memoryview, pieces: AsyncIterator[Buffer], pace: PaceWatch) -> Chunk:
         filled = 0
         while filled < len(buffer) and await self._has_more(pieces):
             taken, self._rest = self._rest[: len(buffer) - filled], self._rest[len(buffer) - filled :]
             buffer[filled : filled + len(taken)] = taken
             filled += len(taken)
+            pace.note_received(len(taken))
         return Chunk(buffer, filled)
 
     async def _keep(self, chunks: Sequence[Chunk], observe: Observer, refs: list[BlockRef]) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence, Sized
+from contextlib import suppress
 from functools import partial
 from types import TracebackType
 
@@ -35,6 +36,7 @@ class Buffers:
 
     def __init__(self, count: int, size: int) -> None:
         """Allow `count` buffers of `size` bytes, made when first needed."""
+        self._count = count
         self._size = size
         self._room = RequestLimiter(count, count)
         self._free: list[bytearray] = []
@@ -42,9 +44,13 @@ class Buffers:
 
     async def take(self, count: int) -> list[bytearray]:
         """Return `count` buffers, once all of them are free; `give` must follow."""
+        await self.adopt(count)
+        return [self._free.pop() if self._free else bytearray(self._size) for _ in range(count)]
+
+    async def adopt(self, count: int) -> None:
+        """Wait until `count` buffers that the caller already has can count against the pool; `give` must follow."""
         await self._room.enter(count)
         self._lent += count
-        return [self._free.pop() if self._free else bytearray(self._size) for _ in range(count)]
 
     def give(self, buffers: Sequence[bytearray], reusable: bool) -> None:
         """Return the buffers of one `take` to the pool. `reusable` must be false if they may still be in use."""
@@ -53,8 +59,11 @@ class Buffers:
         self._room.leave(len(buffers))
         self._lent -= len(buffers)
         # If no buffer is in use, the source is slower than the node and may pause for long, so free some memory.
-        if not self._lent:
-            del self._free[_IDLE_BUFFERS:]
+        del self._free[self._count - self._lent if self._lent else _IDLE_BUFFERS :]
+
+    def free_unused(self) -> None:
+        """Free the buffers that are kept for reuse."""
+        self._free.clear()
 
 
 class Upload:
@@ -109,14 +118,16 @@ class Upload:
 
     def start(self, adding: Coroutine[None, None, None]) -> asyncio.Task[None]:
         """Run something that adds blocks as a task of this context: it is cancelled as soon as anything fails."""
-        return self._tasks.create_task(adding)
+        task = self._tasks.create_task(adding)
+        task.add_done_callback(_drop_cancellation)
+        return task
 
     def add(self, blocks: Sequence[Block], ended: Callable[[bool], None] = lambda reusable: None) -> None:
         """Start sending a batch of blocks, and add them to the claim.
 
         When the sending has succeeded or failed, `ended` is called with whether the blocks' memory may be reused.
         """
-        sending = self._tasks.create_task(self._send(blocks))
+        sending = self.start(self._send(blocks))
         sending.add_done_callback(lambda task: ended(not task.cancelled() and task.exception() is None))
         for block in blocks:
             if len(self._claim.unsigned) == self._part_blocks:
@@ -191,3 +202,10 @@ class Upload:
         parts = self._signer.committing(wait=self._wait)
         await parts.add(self._claim, blocks)
         await parts.finish()
+
+
+def _drop_cancellation(task: asyncio.Task[None]) -> None:
+    """Take a cancelled task's error out of it. Its traceback refers back to the task, and holds the task's buffers."""
+    if task.cancelled():
+        with suppress(asyncio.CancelledError):
+            task.result()

@@ -210,7 +210,7 @@ class PackedTree:
 
     def __init__(self, packer: Packer) -> None:
         self._packer = packer
-        self._levels = Levels(self._add_page, packer.shape.fanout)
+        self._levels = Levels[Piece](packer.shape.fanout)
         self._pieces: list[Piece] = []
         self.size = 0
 
@@ -218,11 +218,11 @@ class PackedTree:
         """Add the file's next chunk, which may be in any finished pack or in the packer's open pack."""
         self._pieces.append(chunk)
         self.size += chunk.length
-        self._levels.append(chunk)
+        self._levels.append(chunk, self._add_page)
 
     def finish(self, metadata: Metadata, digest: bytes) -> Piece:
         """Complete the file's Merkle tree after its last chunk, and return the pack location of the tree's root."""
-        height, entries = self._levels.finish()
+        height, entries = self._levels.finish(self._add_page)
         root = self._packer.add_root(metadata, Content(Kind.FILE, self.size, digest, height=height, entries=entries))
         self._pieces.append(root)
         return root

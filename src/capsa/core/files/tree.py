@@ -134,36 +134,34 @@ class Levels[E]:
     """Builds a tree bottom-up, by buffering each level's entries until they fill a page.
 
     A full page is written only when one more entry arrives, because it may turn out to be the root.
+
+    The argument `write` stores a page, given its height and entries, and returns the entry for its parent. It is not
+    kept, because a method of the builder's owner would make a reference cycle.
     """
 
-    def __init__(self, write: Callable[[int, Sequence[E]], E], fanout: int) -> None:
-        """Create the builder.
-
-        `write` stores a page, given its height and entries, and returns the entry for its parent.
-        """
-        self._write = write
+    def __init__(self, fanout: int) -> None:
         self._fanout = fanout
         self._levels: list[list[E]] = [[]]
 
-    def append(self, entry: E, height: int = 0) -> None:
+    def append(self, entry: E, write: Callable[[int, Sequence[E]], E], height: int = 0) -> None:
         """Add an entry to one level of the tree being built, and write the tree nodes that overflow, lowest first."""
         if height == len(self._levels):
             self._levels.append([])
         if len(self._levels[height]) == self._fanout:
-            self._flush(height)
+            self._flush(height, write)
         self._levels[height].append(entry)
 
-    def finish(self) -> tuple[int, tuple[E, ...]]:
+    def finish(self, write: Callable[[int, Sequence[E]], E]) -> tuple[int, tuple[E, ...]]:
         """Complete the tree: write the buffered nodes below the root, and return the root's height and entries."""
         height = 0
         while height < len(self._levels) - 1:
-            self._flush(height)
+            self._flush(height, write)
             height += 1
         return height, tuple(self._levels[height])
 
-    def _flush(self, height: int) -> None:
+    def _flush(self, height: int, write: Callable[[int, Sequence[E]], E]) -> None:
         entries, self._levels[height] = self._levels[height], []
-        self.append(self._write(height, entries), height + 1)
+        self.append(write(height, entries), write, height + 1)
 
 
 class TreeBuilder:
@@ -173,7 +171,7 @@ class TreeBuilder:
         self._secret = secret
         self._shape = shape
         self._size = 0
-        self._levels = Levels(self._seal, shape.fanout)
+        self._levels = Levels[BlockRef](shape.fanout)
         self._pages: list[SealedPage] = []
 
     @property
@@ -190,7 +188,7 @@ class TreeBuilder:
         assert 0 < entry.length <= self._shape.chunk_size
         height_of(self._size + entry.length, self._shape)
         self._size += entry.length
-        self._levels.append(entry)
+        self._levels.append(entry, self._seal)
         return self._take_pages()
 
     def finish(self, metadata: Metadata, digest: bytes) -> tuple[Root, list[SealedPage]]:
@@ -199,7 +197,7 @@ class TreeBuilder:
         `digest` is the hash of the file's content. The caller encrypts the root.
         """
         assert self._size > self._shape.inline_max, "a small file lies inside its root page"
-        height, entries = self._levels.finish()
+        height, entries = self._levels.finish(self._seal)
         root = _root(Kind.FILE, metadata, self._shape, size=self._size, digest=digest, height=height, entries=entries)
         return root, self._take_pages()
 

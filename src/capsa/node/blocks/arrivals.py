@@ -63,11 +63,17 @@ class IncomingBlocks(TaskOwner):
             self._in_flight[block] = done
         here = self._storage.records if record else self._storage.puts
         self._tasks.create_task(self._store_and_upload(done, kept, here, claim, copies, blocks, new))
-        if len(new) == len(blocks) == 1 and is_pack(new[0][1]):
-            await self._continue_in_background(done, kept)
-        else:
-            await self.wait(block for block, _ in blocks)
-            await shielded(done)
+        try:
+            if len(new) == len(blocks) == 1 and is_pack(new[0][1]):
+                await self._continue_in_background(done, kept)
+                if done.done():
+                    done.result()
+            else:
+                await self.wait(block for block, _ in blocks)
+                await shielded(done)
+        finally:
+            # An error refers to this frame, and the reference cycle would keep the blocks in memory.
+            del done
 
     async def _continue_in_background(self, done: asyncio.Future[None], kept: asyncio.Future[None]) -> None:
         """Wait until a pack is stored locally and a slot is free, and then let its upload finish in the background.
@@ -77,9 +83,7 @@ class IncomingBlocks(TaskOwner):
         await asyncio.wait((done, kept), return_when=asyncio.FIRST_COMPLETED)
         while not done.done() and len(self._background_uploads) >= _BACKGROUND_UPLOADS_MAX:
             await asyncio.wait((done, *self._background_uploads), return_when=asyncio.FIRST_COMPLETED)
-        if done.done():
-            done.result()
-        else:
+        if not done.done():
             self._background_uploads.add(done)
             done.add_done_callback(self._background_uploads.discard)
 
