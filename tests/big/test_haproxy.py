@@ -15,7 +15,7 @@ import pytest
 
 from capsa.api.runtime import SystemClock
 from capsa.api.web.certificates import own_certificate
-from capsa.frontends.http.serving import CONNECTIONS_MAX
+from capsa.frontends.http.admission import CONNECTIONS_MAX
 from tests.frontends.cli.inprocess import run_well
 from tests.frontends.cli.networks import until
 from tests.frontends.s3.conftest import ALL, MIB, Bucket, Program, far_from_aws

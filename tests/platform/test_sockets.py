@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import errno
 import socket
+import ssl
+import sys
 
 import pytest
 
@@ -76,3 +78,28 @@ def test_an_unsupported_option_does_not_prevent_the_others():
     with socket.socket() as connection:
         sockets.set_tcp_options(connection, [("TCP_UNKNOWN", 1), ("TCP_KEEPCNT", -1), ("TCP_NODELAY", 1)])
         assert connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
+
+
+async def test_the_oldest_silent_tls_connection_makes_way_for_a_new_one(monkeypatch):
+    monkeypatch.setattr(sockets, "HANDSHAKES_MAX", 2)
+    listening = sockets.listen_tcp(("127.0.0.1", 0), socket.AF_INET)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    server = await sockets.serve_socket(asyncio.Protocol, listening, backlog=8, tls=tls)
+    lines = [await asyncio.open_connection(*listening.getsockname()) for _ in range(3)]
+    async with asyncio.timeout(30):
+        assert await lines[0][0].read() == b""
+        assert not lines[1][0].at_eof()
+        for reader, writer in lines:
+            writer.write_eof()
+            await reader.read()
+            writer.close()
+    await sockets.stop_serving(server)
+
+
+def test_the_time_since_sending_is_known_on_linux():
+    with sockets.listen_tcp(("127.0.0.1", 0), socket.AF_INET) as listening:
+        with socket.create_connection(listening.getsockname()) as line:
+            line.sendall(b"x")
+            seconds = sockets.seconds_since_sending(line)
+        assert seconds is not None if sys.platform == "linux" else seconds is None
+        assert sockets.seconds_since_sending(line) is None

@@ -67,6 +67,16 @@ def share_one_heap() -> None:
             ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)
 
 
+def trim_heap() -> None:
+    """Return freed memory to the system. By itself, glibc's malloc returns only what lies at the end of its heap."""
+    if sys.platform == "linux":
+        import ctypes
+
+        # This handle finds the functions of all loaded libraries. musl lacks this one.
+        with suppress(AttributeError):
+            ctypes.pythonapi.malloc_trim(0)
+
+
 def peak_memory() -> int:
     """Return the most bytes of memory that this process has had resident."""
     if sys.platform == "win32":

@@ -7,6 +7,7 @@ import os
 import select
 import socket
 import ssl
+import struct
 import sys
 import threading
 from collections.abc import Callable, Mapping, Sequence
@@ -27,6 +28,10 @@ _RETRY_SECONDS: Final = 1.0
 _POLL_SECONDS: Final = 5.0
 _TCP_OPTION_NUMBERS: Final = {("linux", "TCP_NOTSENT_LOWAT"): 25, ("darwin", "TCP_NOTSENT_LOWAT"): 0x201}
 """Options that Python lacks if it was built with old headers, as conda-forge's is. See each system's netinet/tcp.h."""
+_TCP_INFO: Final = struct.Struct("44xI")
+"""The start of Linux's `struct tcp_info`, up to `tcpi_last_data_sent` in milliseconds. See linux/tcp.h."""
+HANDSHAKES_MAX = 256
+"""The maximum number of unfinished TLS handshakes of one server. Each takes a descriptor and a buffer of 256 KiB."""
 
 ProtocolFactory: TypeAlias = Callable[[], asyncio.BaseProtocol]
 
@@ -61,6 +66,17 @@ def set_tcp_options(connection: socket.socket, options: Sequence[tuple[str, int]
             # This fails if the running system lacks an option that Python knows, or if the connection has closed.
             with suppress(OSError):
                 connection.setsockopt(socket.IPPROTO_TCP, option, value)
+
+
+def seconds_since_sending(connection: socket.socket) -> float | None:
+    """Return how long ago the system last sent data on a TCP connection; None if it does not tell."""
+    if sys.platform == "linux":
+        with suppress(OSError, struct.error):
+            [milliseconds] = _TCP_INFO.unpack(
+                connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
+            )
+            return int(milliseconds) / 1000
+    return None
 
 
 def describe_error(error: OSError) -> str:
@@ -169,6 +185,8 @@ async def serve_socket(
     tls: ssl.SSLContext | None = None,
 ) -> Server:
     """Accept connections at a bound socket, of which up to `backlog` may wait. No failed accept ends the server."""
+    if tls is not None:
+        factory = _limiting_handshakes(factory)
     if sys.platform == "win32":
         listening.listen(backlog)
         return AcceptLoop(factory, [listening], tls)
@@ -176,6 +194,27 @@ async def serve_socket(
         server = await asyncio.get_running_loop().create_server(factory, sock=listening, backlog=at_once, ssl=tls)
         _withhold(server)
         return server if at_once == backlog else _set_backlog(server, backlog)
+
+
+def _limiting_handshakes(factory: ProtocolFactory) -> ProtocolFactory:
+    """Wrap a protocol factory, so that the oldest TLS handshake is aborted when there are too many.
+
+    A protocol learns of its connection only after the handshake, so it cannot limit connections that stay silent. Both
+    kinds of server call the factory in a task that ends with the handshake, and that closes the socket if cancelled.
+    """
+    handshakes: dict[asyncio.Task[Any], None] = {}
+
+    def make_protocol() -> asyncio.BaseProtocol:
+        if len(handshakes) >= HANDSHAKES_MAX:
+            oldest = next(iter(handshakes))
+            del handshakes[oldest]
+            oldest.cancel()
+        if (task := asyncio.current_task()) is not None:
+            handshakes[task] = None
+            task.add_done_callback(lambda ended: handshakes.pop(ended, None))
+        return factory()
+
+    return make_protocol
 
 
 async def serve_tcp(factory: ProtocolFactory, host: str, port: int, *, backlog: int) -> Server:

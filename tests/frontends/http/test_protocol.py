@@ -6,7 +6,6 @@ import asyncio
 import socket
 from collections.abc import Iterable
 from itertools import repeat
-from typing import Any
 
 import pytest
 import uvicorn
@@ -18,32 +17,7 @@ from uvicorn.server import ServerState
 from capsa.frontends.http.joined_writes import joining_writes
 from capsa.frontends.http.protocol import HEAD_SECONDS, BoundedProtocol
 from capsa.testing.world.loop import run
-
-
-class Line(asyncio.Transport):
-    """A connection of which only what is written matters."""
-
-    def __init__(self, line: socket.socket | None = None) -> None:
-        super().__init__()
-        self.socket = line
-        self.written = b""
-        self.closed = False
-
-    def get_extra_info(self, name: str, default: Any = None) -> Any:
-        return self.socket if name == "socket" else default
-
-    def write(self, data: bytes | bytearray | memoryview) -> None:
-        self.written += bytes(data)
-
-    def is_closing(self) -> bool:
-        return self.closed
-
-    def close(self) -> None:
-        self.closed = True
-
-    def pause_reading(self) -> None: ...
-
-    def resume_reading(self) -> None: ...
+from tests.frontends.http.lines import Line
 
 
 async def answer(scope: Scope, receive: Receive, send: Send) -> None:
@@ -93,27 +67,6 @@ def test_a_request_under_way_may_take_its_time() -> None:
     ended, answered = run(talk([begins, *repeat(b"x", size)]))
     assert ended > size
     assert answered.startswith(b"HTTP/1.1 200 ")
-
-
-def test_too_many_connections_are_told_when_to_come_back() -> None:
-    async def connect() -> list[bytes]:
-        config = uvicorn.Config(answer, ws="none", lifespan="off", log_config=None, limit_concurrency=2)
-        state, lines = ServerState(), [Line(), Line(), Line()]
-        protocols = [BoundedProtocol(config, state, {}) for _ in lines]
-        for protocol, line in zip(protocols, lines, strict=True):
-            protocol.connection_made(line)
-            if not line.closed:
-                protocol.data_received(b"GET / HTTP/1.1\r\nhost: h\r\n\r\n")
-        await asyncio.sleep(1)
-        for protocol in protocols:
-            protocol.connection_lost(None)
-        return [line.written for line in lines]
-
-    first, second, third = run(connect())
-    assert first.startswith(b"HTTP/1.1 200 ")
-    assert second.startswith(b"HTTP/1.1 200 ")
-    assert third.startswith(b"HTTP/1.1 503 ")
-    assert b"\r\nretry-after: " in third
 
 
 def test_a_client_that_left_without_a_word_is_noticed() -> None:

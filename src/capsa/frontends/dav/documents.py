@@ -38,7 +38,7 @@ async def read_body(request: Request) -> bytes:
     too_long = DavError(413, f"This request can have {XML_SIZE_MAX:,} bytes.")
     if int(request.headers.get("content-length", 0)) > XML_SIZE_MAX:
         raise too_long
-    async for piece in content_of(request, cut_off()):
+    async for piece in content_of(request, cut_off):
         data += piece
         if len(data) > XML_SIZE_MAX:
             raise too_long

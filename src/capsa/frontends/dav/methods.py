@@ -118,7 +118,7 @@ async def put(call: Call) -> Response:
     if (promise.length or 0) >= LARGE_SIZE:
         await call.share.gateway.check_room(promise.length or 0)
     await _check_storing(call)
-    answer, pieces = Response(status_code=201 if call.facts is None else 204), content_of(request, cut_off())
+    answer, pieces = Response(status_code=201 if call.facts is None else 204), content_of(request, cut_off)
     expected = call.expected(call.stored_path, call.facts)
     with call.share.locks.writing(call.stored_path):
         version = await call.drive.write(

@@ -2,7 +2,9 @@
 
 - `routes/` has the handlers by subject. They register with `operations`, and `openapi` describes them.
 - `server` listens, and imports `runner` and `app` at the first connection. `protocol` and `tls` handle connections.
-- `joined_writes` sends a small response in one write.
+- `admission` limits the connections, and `slots` lets idle and stalled clients make way at a limit.
+- `heap_trimmer` returns the memory of aborted transfers to the system.
+- `joined_writes` sends a small response in one write, and `download_response` streams a large one.
 - `access` and `logins` authenticate requests, and `strictness` and `conditions` validate them.
 - `problems` turns errors into responses.
 - `first_steps` serves the setup while no data directory exists.

@@ -1,5 +1,6 @@
 """An HTTP protocol for uvicorn that limits the size of a request's headers, and the time to receive them.
 
+It also tells how long a connection has been waiting for its client, by which `slots` chooses whom to evict.
 An `Upgrade` header is ignored, and the request is served as ordinary HTTP (RFC 9110, 7.8).
 """
 
@@ -13,12 +14,18 @@ from typing import Any, Final, cast
 
 import httptools
 import msgspec
+from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol, RequestResponseCycle
 
 from capsa.api.runtime import SystemClock
+from capsa.frontends.http.admission import Admission, Newcomer
+from capsa.frontends.http.heap_trimmer import IS_ABORTED
 from capsa.frontends.http.joined_writes import TRANSPORT, JoiningTransport
 from capsa.frontends.http.problems import Problem
-from capsa.platform.sockets import set_tcp_options
+from capsa.frontends.http.readiness import IS_EVENT_STREAM
+from capsa.frontends.http.slots import CLIENT, Inactivity
+from capsa.platform.sockets import seconds_since_sending, set_tcp_options
+from capsa.runtime import loop_time
 
 HEAD_MAX: Final = 64 * 1024
 """The maximum size in bytes of a request line and its headers. A single read, of up to 256 KiB, is always accepted."""
@@ -26,6 +33,8 @@ HEAD_SECONDS: Final = 20.0
 """The timeout for receiving a request's headers. It also applies to idle connections and to rejected bodies."""
 UNSENT_MAX: Final = 256 * 1024
 """The size of a socket's send buffer in bytes. By default, the system would hold megabytes for each slow client."""
+PROGRESS_SIZE: Final = 1024
+"""The bytes of a request's body that count as progress. A client that sends a byte now and then has stalled."""
 _PROBES: Final = (("TCP_KEEPIDLE", 60), ("TCP_KEEPALIVE", 60), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 4))
 """The TCP keepalive settings that detect a vanished client, such as a phone whose upload would otherwise hang.
 
@@ -34,21 +43,53 @@ _PROBES: Final = (("TCP_KEEPIDLE", 60), ("TCP_KEEPALIVE", 60), ("TCP_KEEPINTVL",
 _RETRY: Final = b"retry-after: 10\r\n"
 
 
-class BoundedProtocol(HttpToolsProtocol):
+class _TimedFlow(FlowControl):
+    """A connection's flow control, which also knows when the connection last made progress."""
+
+    def __init__(self, transport: asyncio.Transport) -> None:
+        super().__init__(transport)
+        self.note_progress()
+
+    def note_progress(self) -> None:
+        self.progress_at = loop_time()
+        self._received_size = 0
+
+    def note_received(self, size: int) -> None:
+        self._received_size += size
+        if self._received_size >= PROGRESS_SIZE:
+            self.note_progress()
+
+    def resume_reading(self) -> None:
+        # The time in which the server did not read is not the client's fault.
+        if self.read_paused:
+            self.note_progress()
+        super().resume_reading()
+
+    def pause_writing(self) -> None:
+        self.note_progress()
+        super().pause_writing()
+
+
+class BoundedProtocol(HttpToolsProtocol, Newcomer):
     """An HTTP connection that is closed if a request's headers are too long, or do not arrive in time."""
 
-    def __init__(self, *args: Any, **options: Any) -> None:
+    flow: _TimedFlow
+
+    def __init__(self, *args: Any, admission: Admission | None = None, **options: Any) -> None:
+        """Take uvicorn's arguments, and the `admission` that all connections of a server share."""
         super().__init__(*args, **options)
-        # This class enforces the connection limit, because uvicorn's error response is plain text.
-        self._connections_max, self.limit_concurrency = self.limit_concurrency, None
+        self._admission = admission or Admission()
+        self._queued: bytearray | None = bytearray()
+        """The bytes that have arrived while the connection waits for its admission; None afterwards."""
         self._header_timeout: asyncio.TimerHandle | None = None
         self._in_head = False
         self._head_size = 0
         self._socket: socket.socket | None = None
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        """Configure the socket and start the header timeout, or respond with 503 if too many connections are open."""
+        """Configure the socket, and ask for admission."""
         super().connection_made(transport)
+        self.flow = _TimedFlow(transport)
         if (line := transport.get_extra_info("socket")) is not None:
             self._socket = line
             line.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, UNSENT_MAX)
@@ -57,22 +98,56 @@ class BoundedProtocol(HttpToolsProtocol):
             line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             line.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             set_tcp_options(line, _PROBES)
-        # Connections are limited, so that they cannot use up the node's file descriptors.
-        if self._connections_max and len(self.connections) > self._connections_max:
-            self._refuse(503, "Too many connections are open.", "Try again in a moment.")
-        else:
-            self._start_header_timeout()
+        self._admission.arrive(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Cancel the header timeout of the closed connection."""
+        """Free the closed connection's slot and memory."""
         self._cancel_header_timeout()
         super().connection_lost(exc)
+        self._admission.leave(self)
+        if not self._is_idle():
+            cast("dict[str, object]", self.cycle.scope)[IS_ABORTED] = True
+        # The requests refer to this object, so they and their bodies would otherwise wait for the cycle collector.
+        self.cycle = self.scope = None  # type: ignore[assignment]
+        self.pipeline.clear()
+
+    def admit(self) -> None:
+        """Start the header timeout, and serve what has arrived so far."""
+        queued, self._queued = self._queued, None
+        self.flow.note_progress()
+        self._start_header_timeout()
+        if queued:
+            self.flow.resume_reading()
+            self.data_received(bytes(queued))
+
+    def turn_away(self) -> None:
+        """Respond with status 503, and close the connection."""
+        self._refuse(503, "Too many connections are open.", "Try again in a moment.")
+        # TLS would keep the descriptor until the client answers its `close_notify`.
+        self.transport.abort()
+
+    def inactivity(self) -> Inactivity | None:
+        """Return how the client keeps the server waiting; None while the server works on its request."""
+        seconds = loop_time() - self.flow.progress_at
+        if self.flow.write_paused or self.transport.is_closing() or self.transport.get_write_buffer_size():
+            # The system takes more bytes only in large steps, between which a slow download would seem to hang.
+            sent = None if self._socket is None else seconds_since_sending(self._socket)
+            return Inactivity(is_idle=False, seconds=seconds if sent is None else min(seconds, sent))
+        if self._is_idle():
+            return Inactivity(is_idle=not self._in_head, seconds=seconds)
+        # An event stream never ends by itself, and its client connects again.
+        is_awaited = (self.cycle.more_body and not self.flow.read_paused) or IS_EVENT_STREAM in self.cycle.scope
+        return Inactivity(is_idle=False, seconds=seconds) if is_awaited else None
+
+    def evict(self) -> None:
+        """Break the connection. Closing it would wait until the client has read the unsent bytes."""
+        self.transport.abort()
 
     def shutdown(self) -> None:
         """Close the connection if it is idle, and otherwise after its response. It may be called repeatedly."""
         if not self.transport.is_closing():
-            # A request whose headers are just arriving is still answered.
-            if not self._in_head:
+            # A request whose headers are just arriving, or that waits for its admission, is still answered.
+            if not (self._in_head or self._queued):
                 super().shutdown()
         elif self._socket is not None and self.scheme == "https":
             # TLS waits for the client's `close_notify`, which a connection that rests in a pool never sends. Ending the
@@ -82,6 +157,10 @@ class BoundedProtocol(HttpToolsProtocol):
 
     def data_received(self, data: bytes | memoryview) -> None:
         """Parse received bytes, and reject the request if it is malformed or its headers are too long."""
+        if self._queued is not None:
+            self._queued += data
+            self.flow.pause_reading()
+            return
         was_in_head = self._in_head
         self._unset_keepalive_if_required()
         try:
@@ -114,7 +193,22 @@ class BoundedProtocol(HttpToolsProtocol):
             super().on_headers_complete()
             # The request's task has not started yet.
             self.cycle.transport = cast("asyncio.Transport", JoiningTransport(self.transport))
-            cast("dict[str, object]", self.scope)[TRANSPORT] = self.cycle.transport
+            cast("dict[str, object]", self.scope).update({TRANSPORT: self.cycle.transport, CLIENT: self})
+            self.flow.note_progress()
+            # Such a client waits for the server until the application asks for the body, which resumes the reading.
+            if self.expect_100_continue:
+                self.flow.pause_reading()
+
+    def on_body(self, body: bytes) -> None:
+        """Pass a part of a request's body to the application. The rest of a rejected body is no progress."""
+        if not self._is_idle():
+            self.flow.note_received(len(body))
+        super().on_body(body)
+
+    def on_response_complete(self) -> None:
+        """Note the time from which the connection is idle."""
+        self.flow.note_progress()
+        super().on_response_complete()
 
     def on_message_complete(self) -> None:
         """Mark the end of the request's body, unless the parser has merely stopped at an `Upgrade` header."""

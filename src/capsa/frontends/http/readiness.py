@@ -12,6 +12,8 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from capsa.runtime import loop_time
 
 READINESS_PATH: Final = "/readyz"
+IS_EVENT_STREAM: Final = "capsa.is_event_stream"
+"""The ASGI scope entry that exists once a request is answered with server-sent events."""
 NOTICE_SECONDS: Final = 3.0
 """How long a stopping server still accepts requests, so that a load balancer sees `/readyz` fail in time."""
 _WATCHED_SECONDS: Final = 60.0
@@ -56,6 +58,7 @@ class Draining:
             if message["type"] == "http.response.start":
                 headers = message["headers"]
                 if dict(headers).get(b"content-type", b"").startswith(b"text/event-stream"):
+                    scope[IS_EVENT_STREAM] = True
                     self._streams.add(task)
                     if self._has_begun:
                         task.cancel()

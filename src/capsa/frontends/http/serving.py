@@ -13,13 +13,13 @@ from typing import Final, cast
 import uvicorn
 from starlette.types import ASGIApp
 
+from capsa.frontends.http.admission import Admission
+from capsa.frontends.http.heap_trimmer import HeapTrimmer
 from capsa.frontends.http.protocol import HEAD_SECONDS, BoundedProtocol
 from capsa.frontends.http.readiness import Draining
 from capsa.platform.sockets import serve_socket
 from capsa.runtime import loop_time
 
-CONNECTIONS_MAX = 256
-"""The maximum number of concurrent connections. Further connections get status 503."""
 ACCEPTED_MAX = 256
 """The listen backlog, and the maximum number of connections accepted in one batch before the limit is checked."""
 _POLL_SECONDS: Final = 0.05
@@ -33,7 +33,7 @@ class _Server(uvicorn.Server):
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         # uvicorn gets no sockets, because it would use asyncio's server, which stops on Windows if an accept fails.
         await super().startup([])
-        factory = partial(BoundedProtocol, self.config, self.server_state, self.lifespan.state)
+        factory = partial(BoundedProtocol, self.config, self.server_state, self.lifespan.state, admission=Admission())
         for one in sockets or ():
             server = await serve_socket(factory, one, backlog=ACCEPTED_MAX, at_once=ACCEPTED_MAX, tls=self.config.ssl)
             self.servers.append(cast("asyncio.Server", server))
@@ -84,7 +84,7 @@ async def answer(
     """
     draining = Draining(app)
     config = uvicorn.Config(
-        draining,
+        HeapTrimmer(draining),
         http=BoundedProtocol,
         ws="none",
         lifespan="off",
@@ -95,7 +95,6 @@ async def answer(
         server_header=False,
         date_header=False,
         proxy_headers=False,
-        limit_concurrency=CONNECTIONS_MAX,
         timeout_keep_alive=int(HEAD_SECONDS),
         ssl_context_factory=None if tls is None else lambda *_: tls,
     )

@@ -15,6 +15,7 @@ from capsa.api import AsyncClient, PutArguments
 from capsa.api.results import StoredFile
 from capsa.errors import BusyError, CapsaError, ChangedError, NotFoundError, UsageError
 from capsa.frontends.http.conditions import Conditions
+from capsa.frontends.http.slots import Client, Slots, evict_one
 from capsa.runtime import Entropy, TaskGroup, TaskOwner
 
 UPLOADS_MAX: Final = 16
@@ -22,6 +23,9 @@ UPLOADS_MAX: Final = 16
 OUTCOMES_MAX: Final = 1000
 """The maximum number of finished uploads whose results are kept for clients to query."""
 BATCHES_MAX: Final = 3
+"""The maximum number of batch uploads that are stored at once."""
+HELD_BATCHES_MAX: Final = 16
+"""The maximum number of batch uploads in memory, which includes those that are still arriving."""
 WAITING_SECONDS: Final = 3600.0
 """How long an idle upload, or the result of a finished upload, is kept before it expires."""
 
@@ -59,8 +63,8 @@ class Upload:
         self.offset = 0
         """The number of bytes received so far."""
         self.outcome: StoredFile | CapsaError | None = None
-        self.requests = 0
-        """The number of requests for this upload that are currently being handled."""
+        self.requests: list[Client] = []
+        """The clients whose requests for this upload are currently being handled."""
         self.was_sent_to = False
         self._expected = expected
         self._digest = hashlib.sha256() if wanted.modified is None else None
@@ -177,7 +181,7 @@ class Uploads(TaskOwner):
         self._client = client
         self._entropy = entropy
         self.batches = asyncio.Semaphore(BATCHES_MAX)
-        """Limits the number of concurrent batch uploads of small files, each of which is held in memory."""
+        self.held_batches = Slots(HELD_BATCHES_MAX)
         self._uploads: dict[str, Upload] = {}
         self._expiries: dict[str, asyncio.TimerHandle] = {}
         """The expiry timers of the uploads that have no active request, by id, the longest idle first."""
@@ -190,8 +194,8 @@ class Uploads(TaskOwner):
         """Return the unfinished upload of the same file, or create a new upload.
 
         A file is recognised only if it has a modification time. Otherwise each upload is new, but can continue an
-        earlier upload through `take_over`. If there are too many uploads, the longest idle is dropped; `BusyError` is
-        raised if none is idle.
+        earlier upload through `take_over`. If there are too many uploads, the longest idle is dropped, or else one
+        whose request has stalled. `BusyError` is raised if all are making progress.
         """
         if wanted.modified is not None and (same := self._matching(wanted, options)):
             return same[0]
@@ -240,7 +244,10 @@ class Uploads(TaskOwner):
             if (self._uploads[identifier].outcome is None) is unfinished:
                 self.forget(identifier)
                 return
-        raise BusyError("Too many files are being uploaded.", "Try again when one is done.")
+        sending = {upload.requests[-1]: upload for upload in self if upload.requests}
+        if not unfinished or (evicted := evict_one(sending)) is None:
+            raise BusyError("Too many files are being uploaded.", "Try again when one is done.")
+        self.forget(sending[evicted].id)
 
     def find(self, identifier: str) -> Upload:
         """Return an upload; `NotFoundError` if it ended long ago, or before the node was restarted."""
@@ -255,7 +262,7 @@ class Uploads(TaskOwner):
         del self._uploads[identifier]
         upload.end(ChangedError("The upload was cancelled, and nothing was stored.", "Begin it again."))
 
-    async def append(self, upload: Upload, offset: int, sent: AsyncIterator[bytes]) -> None:
+    async def append(self, upload: Upload, offset: int, sent: AsyncIterator[bytes], client: Client) -> None:
         """Append data to an upload at an offset, and after its last byte wait until the file is stored.
 
         Raises the errors of `Upload.receive`.
@@ -268,7 +275,7 @@ class Uploads(TaskOwner):
         if upload.wanted.size:
             upload.begin(tasks, self._client)
         self._cancel_expiry(upload)
-        upload.requests += 1
+        upload.requests.append(client)
         try:
             if upload.outcome is None:
                 await upload.receive(offset, sent)
@@ -276,7 +283,7 @@ class Uploads(TaskOwner):
                 upload.begin(tasks, self._client)
                 await upload.wait()
         finally:
-            upload.requests -= 1
+            upload.requests.remove(client)
             self._start_expiry(upload)
 
     def _cancel_expiry(self, upload: Upload) -> None:

@@ -14,19 +14,21 @@ from urllib.parse import quote
 
 from msgspec import Struct
 from starlette.requests import ClientDisconnect, Request
-from starlette.responses import Response, StreamingResponse
+from starlette.responses import Response
 
 from capsa.api import AsyncStoredFile, PutArguments
 from capsa.api.results import File, Listing, RemovedFile, StoredFile
 from capsa.core.files.names import as_stored_path
-from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.errors import CapsaError, ChangedError, NotFoundError, SurpriseError, UsageError
 from capsa.frontends.http.conditions import Conditions, Validators, wanted_range
+from capsa.frontends.http.download_response import DownloadResponse
 from capsa.frontends.http.operations import Call, Routes, as_json
 from capsa.frontends.http.problems import problem
 from capsa.frontends.http.strictness import CONDITIONS, conditions_of
 
 _PIECE: Final = 256 * 1024
+_SMALL_SIZE_MAX: Final = 256 * 1024
+"""The size in bytes of the largest upload that is received without waiting for a share of the memory."""
 LARGE_SIZE: Final = 1024 * 1024
 """The size in bytes from which free disk space is checked before an upload is received.
 
@@ -203,9 +205,9 @@ async def put_file(call: Call, query: Keep) -> Response:
     expected = await check_conditions(call, call.stored_path, conditions_of(call.request))
     if (size := int(call.request.headers.get("content-length", 0))) >= LARGE_SIZE:
         await call.client.check_room(size)
-    cut_off = ChangedError("The upload was cut off, and nothing was stored.", "Send the file again.")
+    cut_off = partial(ChangedError, "The upload was cut off, and nothing was stored.", "Send the file again.")
     pieces = content_of(call.request, cut_off)
-    is_small = "content-length" in call.request.headers and size <= INLINE_SIZE_MAX
+    is_small = "content-length" in call.request.headers and size <= _SMALL_SIZE_MAX
     stored = await call.files.write(
         call.stored_path,
         # A small file is passed as bytes, so that concurrent uploads can share one commit.
@@ -267,7 +269,7 @@ async def send_content(
     if request.method == "HEAD":
         return Response(status_code=status, headers=headers)
     stored = await open_file()
-    return StreamingResponse(stored.pieces(wanted, _PIECE), status, headers)
+    return DownloadResponse(stored.pieces(wanted, _PIECE), status, headers)
 
 
 async def check_conditions(call: Call, path: str, conditions: Conditions) -> Callable[[str | None], bool] | None:
@@ -306,13 +308,13 @@ async def _look_up(call: Call, path: str) -> File | None:
     return None
 
 
-async def content_of(request: Request, cut_off: CapsaError) -> AsyncIterator[bytes]:
-    """Yield a request's body; raise the error `cut_off` if the client disconnects before its end."""
+async def content_of(request: Request, cut_off: Callable[[], CapsaError]) -> AsyncIterator[bytes]:
+    """Yield a request's body; raise an error made by `cut_off` if the client disconnects before its end."""
     try:
         async for piece in request.stream():
             yield piece
     except ClientDisconnect:
-        raise cut_off from None
+        raise cut_off() from None
 
 
 def _headers(file: File, now: float, *, download: bool) -> dict[str, str]:

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Annotated, Final, Literal, TypeAlias, cast
 
 from msgspec import Meta, Struct
-from starlette.responses import Response, StreamingResponse
+from starlette.responses import Response
 
 from capsa.api.desktop.archives import Archive, find_archive
 from capsa.api.desktop.bin_rows import BinRows, TakenBack, list_rows, take_back, undo_removal
 from capsa.errors import BusyError, CapsaError, NotFoundError
+from capsa.frontends.http.download_response import DownloadResponse
 from capsa.frontends.http.operations import Call, Confidential, Routes
 from capsa.frontends.http.routes.files import content_headers
+from capsa.frontends.http.slots import Client, Slots, client_of
 from capsa.runtime import Entropy
 
 _KEPT_MAX: Final = 32
@@ -53,7 +55,7 @@ class Downloads:
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy
         self._known: dict[str, tuple[Download, Chosen]] = {}
-        self._running = 0
+        self._running = Slots(_RUNNING_MAX)
 
     def add(self, chosen: Chosen, name: str) -> Download:
         """Register a selection of files under a new download id. If there are too many, an old selection is dropped."""
@@ -70,17 +72,16 @@ class Downloads:
         return self._known[identifier]
 
     def check_room(self) -> None:
-        """Raise `BusyError` if too many downloads are running, since each needs several megabytes of memory."""
-        if self._running >= _RUNNING_MAX:
+        """Raise `BusyError` if too many downloads are making progress, since each needs several megabytes of memory."""
+        if not self._running.make_room():
             raise BusyError(f"{_RUNNING_MAX} folders are being downloaded already.", "Wait until one is done.")
 
-    async def send(self, download: Download, archive: Archive) -> AsyncIterator[memoryview]:
+    async def send(self, download: Download, archive: Archive, client: Client) -> AsyncGenerator[memoryview]:
         """Yield the bytes of a ZIP archive, and record whether the download succeeded, failed or was cancelled."""
-        self._running += 1
         download.state, download.problem = "running", ""
         end: _State = "cancelled"
         try:
-            async with aclosing(archive.stream()) as pieces:
+            async with self._running.holding(client), aclosing(archive.stream()) as pieces:
                 async for piece in pieces:
                     for start in range(0, len(piece), _PIECE):
                         yield memoryview(piece)[start : start + _PIECE]
@@ -89,7 +90,6 @@ class Downloads:
             end, download.problem = "failed", error.message
             raise
         finally:
-            self._running -= 1
             download.state = end
 
 
@@ -114,7 +114,8 @@ async def get_archive(call: Call) -> Response:
     download, chosen = _downloads(call).find(call.request.path_params["id"])
     headers = content_headers(download.name, "application/zip", download=True)
     headers |= {"accept-ranges": "none", "cache-control": "no-store", "x-accel-buffering": "no"}
-    return StreamingResponse(_downloads(call).send(download, await _find(call, chosen)), headers=headers)
+    pieces = _downloads(call).send(download, await _find(call, chosen), client_of(call.request.scope))
+    return DownloadResponse(pieces, 200, headers)
 
 
 async def _find(call: Call, chosen: Chosen) -> Archive:

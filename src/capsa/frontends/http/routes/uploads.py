@@ -26,6 +26,7 @@ from __future__ import annotations
 
 import asyncio
 from datetime import datetime
+from functools import partial
 from tempfile import TemporaryDirectory
 from typing import Annotated, Final, cast
 
@@ -41,6 +42,7 @@ from capsa.errors import CapsaError, ChangedError, RefusedError, UsageError
 from capsa.frontends.http.operations import Call, Routes, TooLongError, as_json, is_from_web_ui
 from capsa.frontends.http.problems import Problem, problem_of
 from capsa.frontends.http.routes.files import Keep, check_conditions, content_of
+from capsa.frontends.http.slots import client_of
 from capsa.frontends.http.strictness import CONDITIONS, conditions_of, decode_strictly
 from capsa.frontends.http.upload_sessions import WAITING_SECONDS, OffsetError, Upload, Uploads, UploadSpec
 
@@ -170,9 +172,11 @@ async def append_to_upload(call: Call) -> Response:
         raise UsageError("The header Upload-Complete cannot be understood.", "Write ?1 or ?0.")
     if (sha256 := call.request.headers.get("upload-sha256")) is not None:
         upload = uploads_of(call).take_over(upload, int(offset), sha256)
-    broken = ChangedError("The connection broke.", "Ask for the upload's offset, and resume from there.")
+    broken = partial(ChangedError, "The connection broke.", "Ask for the upload's offset, and resume from there.")
     try:
-        await uploads_of(call).append(upload, int(offset), content_of(call.request, broken))
+        await uploads_of(call).append(
+            upload, int(offset), content_of(call.request, broken), client_of(call.request.scope)
+        )
     except OffsetError as error:
         problem = WrongOffset(
             error.message,
@@ -271,9 +275,10 @@ async def put_several(call: Call, query: KeepSeveral) -> Together:
 
     The body is one line `[{"key": …, "size": …}, …]`, followed by the files' contents.
     """
-    async with uploads_of(call).batches:
+    async with uploads_of(call).held_batches.holding(client_of(call.request.scope)):
         files = _split(await _read(call.request))
-        outcomes = await call.files.write_several(files, **query.options)
+        async with uploads_of(call).batches:
+            outcomes = await call.files.write_several(files, **query.options)
     plain = is_from_web_ui(call.request)
     failed = tuple(
         Failure(one.key, problem_of(one.error, plain=plain)) for one in outcomes if isinstance(one, FailedFile)
