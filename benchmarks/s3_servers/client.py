@@ -7,6 +7,7 @@ import hmac
 import re
 import socket
 import time
+from base64 import b64encode
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -64,6 +65,19 @@ class Api:
     def head(self, method: str, key: str, query: Mapping[str, str]) -> str:
         path = f"/{BUCKET}/{key}" if key else f"?prefix={BUCKET}/{query['prefix']}"
         return f"{method} /api/v1/files{path} HTTP/1.1\r\nhost:{self.place}\r\nauthorization:Bearer {self.token}\r\n"
+
+
+@dataclass(frozen=True)
+class Dav:
+    """The same folder by WebDAV."""
+
+    place: str
+    id: str
+    secret: str
+
+    def head(self, method: str, key: str, query: Mapping[str, str]) -> str:
+        login = b64encode(f"{self.id}:{self.secret}".encode()).decode()
+        return f"{method} /{BUCKET}/{key} HTTP/1.1\r\nhost:{self.place}\r\nauthorization:Basic {login}\r\n"
 
 
 @cache
