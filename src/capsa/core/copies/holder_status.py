@@ -12,8 +12,9 @@ from enum import StrEnum
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from capsa.core.copies.redundancy import CopyStatus, Redundancy
+from capsa.core.copies.redundancy import CopyStatus, Redundancy, worst
 from capsa.core.ids import ClaimId, NodeId
 
 
@@ -42,6 +43,11 @@ class ClaimRange(Struct, frozen=True, gc=False):
     """Whether the local copy was deleted. Normally one more remote copy replaces it."""
     without_local_copy: bool = False
     """Whether the local copy was dropped without an additional remote copy to replace it."""
+    local: int = 0
+    """A bit mask of the blocks of an offloaded claim that this node stores anyway, and counts as their local copies.
+
+    The computers of a cluster each hold a share of the blocks that they have inherited from a revoked computer.
+    """
 
     @property
     def bits(self) -> int:
@@ -52,6 +58,20 @@ class ClaimRange(Struct, frozen=True, gc=False):
     def redundancy(self) -> Redundancy:
         """Return the copies that each block should have."""
         return Redundancy(self.copies, at_home=not self.offloaded, without_local_copy=self.without_local_copy)
+
+    def redundancy_at(self, index: int) -> Redundancy:
+        """Return the copies that the block at an index of the claim part should have, which allows for `local`."""
+        return Redundancy(self.copies) if self.local >> index & 1 else self.redundancy
+
+    def split(self) -> list[tuple[int, ClaimRange]]:
+        """Separate the blocks in `local` from the others; return each group's bit mask, and how to count its copies."""
+        if not self.local:
+            return [(self.bits, self)]
+        groups = (
+            (self.local, replace(self, offloaded=False, local=0)),
+            (self.bits & ~self.local, replace(self, local=0)),
+        )
+        return [(bits, counted_as) for bits, counted_as in groups if bits]
 
 
 def bits_of(indexes: Iterable[int]) -> int:
@@ -118,6 +138,9 @@ def count_copies(
     # Neighbouring claims usually have the same holders, so a result is reused until the holders change.
     kind, alike, status = None, range(0), CopyStatus(0, 0)
     for claim in claims:
+        if claim.local:
+            found[claim.claim] = _count_split(claim, held, statuses, damaged)
+            continue
         last = claim.first + claim.blocks - 1
         if (
             kind != (claim.copies, claim.offloaded, claim.without_local_copy)
@@ -137,6 +160,18 @@ def count_copies(
             online = min(_fewest_holders([*present, ~damaged], claim), durable)
             found[claim.claim] = CopyStatus(durable, status.wanted, durable - online)
     return found
+
+
+def _count_split(
+    claim: ClaimRange, held: Mapping[NodeId, int], statuses: Mapping[NodeId, HolderStatus], damaged: int
+) -> CopyStatus:
+    """Count the copies of a claim of which only some blocks have a local copy."""
+    found = []
+    for bits, counted_as in claim.split():
+        # Only the group's holders are left, and they seem to have all blocks outside the group.
+        holders = {node: theirs | claim.bits & ~bits for node, theirs in held.items() if theirs & bits}
+        found.append(count_copies([counted_as], holders, statuses, damaged & bits)[claim.claim])
+    return worst(found)
 
 
 def _fewest_holders(holders: Iterable[int], claim: ClaimRange) -> int:

@@ -50,6 +50,16 @@ def plan(needs: Mapping[int, Need], takers: Container[NodeId], *, hand_off: bool
     return planned
 
 
+def choose_repairer(ranked: Sequence[NodeId], holders: Container[NodeId], servers: Set[NodeId]) -> NodeId | None:
+    """Return the one server that makes the missing copies of a revoked computer's block; None if none is online.
+
+    `ranked` is the block's placement order, and `servers` are those that are online. A holder comes first, because it
+    has nothing to download.
+    """
+    candidates = [node for node in (*ranked, *sorted(servers)) if node in servers]
+    return next(iter(holders_first(candidates, holders)), None)
+
+
 def group_alike(
     part: ClaimPart,
     claims: Container[ClaimId],

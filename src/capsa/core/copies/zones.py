@@ -39,6 +39,10 @@ class ZoneRule(Struct, frozen=True):
         """Whether all nodes are in the same zone, so that there is nothing to check."""
         return all(zone == self.home_zone for zone in self.zone_of.values())
 
+    def including(self, home: NodeId) -> ZoneRule:
+        """Return this rule with the storing node as one holder among the others."""
+        return ZoneRule(self.home_zone, {**self.zone_of, home: self.home_zone}, self.other_owners)
+
     def goal(self, redundancy: Redundancy) -> int:
         """Return the number of zones that placement gives every block while all nodes are online and have space."""
         chosen_by_zone = max(0, redundancy.elsewhere - self.other_owners)

@@ -278,7 +278,7 @@ class PutHandlers(Component):
         # In these cases, the local copies do not count.
         lost = emptied or self._pins.failure is not None or self._config.node in without
         offloaded = await self._on_disk(self._state.offloaded.whole, claims)
-        own = [lost and claim not in offloaded for claim in claims]
+        own = [lost and (claim not in offloaded or one.at_home) for claim, one in zip(claims, found, strict=True)]
         inherits = self._members.revoked_devices()
         return c.CopiesReply(
             tuple(max(0, one.durable - gone) for one, gone in zip(found, own, strict=True)),

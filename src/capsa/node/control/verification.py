@@ -136,7 +136,13 @@ class Verifier(Component):
         unreadable = [Finding(places[run.range.blocks.claim], 0) for run in runs if not run.blocks]
         known = [
             _Block(
-                block, places[item.claim], run.range.blocks.redundancy, size, run.range.digest, run.range.part, index
+                block,
+                places[item.claim],
+                run.range.blocks.redundancy_at(index),
+                size,
+                run.range.digest,
+                run.range.part,
+                index,
             )
             for run in runs
             for index, (block, size, item) in enumerate(run.blocks, run.first)

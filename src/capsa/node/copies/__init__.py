@@ -14,6 +14,7 @@ background jobs build on these two, and only select the claim parts to work on:
 `inventories` compares checksums to find accidental losses, `damage` subtracts known losses from the copy counts, and
 `releases` tells holders about released claims. `claim_recovery` rebuilds the copy records after the data directory was
 restored from a backup. This node also takes over the claims of its owner's revoked computers: `inheritance_search`
-finds them, and `inheritance` tracks their copies. `census` monitors the claims of the owner's other computers.
-`last_count` stores the result of the last comparison of all these claims with the catalog.
+finds them, `inheritance` tracks their copies, and `shared_repair` divides their repair among the servers of a cluster.
+`census` monitors the claims of the owner's other computers. `last_count` stores the result of the last comparison of
+all these claims with the catalog.
 """

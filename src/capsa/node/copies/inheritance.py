@@ -4,17 +4,22 @@ Nothing is signed, so this needs no keys, and each of the owner's remaining comp
 whose blocks are not all stored locally is *adopted* (`capsa.node.state.offloaded`). It needs one extra remote copy,
 just as holders make one when the owner's node is lost (`capsa.node.copies.orphans`). The holders continue to copy and
 move such blocks, without notifying the remaining computers.
+
+In a cluster, no computer fetches whole claims. Each holds a share of the blocks, which it counts like local copies, and
+`capsa.node.copies.shared_repair` makes the missing copies.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections import defaultdict
-from collections.abc import Set
+from collections.abc import AsyncIterator, Sequence, Set
+from contextlib import asynccontextmanager
 from typing import Final
 
 from capsa.core.claims import ClaimItem, ClaimPart
 from capsa.core.copies.holder_status import bits_of, indexes_of
-from capsa.core.ids import ClaimId, NodeId
+from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.context import Component, NodeContext
@@ -50,10 +55,13 @@ class Inheritance(Component):
         self._liveness = peers.liveness
         self._links = peers.links
         self._members = peers.members
+        self._servers = peers.servers
         self._survey = survey
         self._fetcher = fetcher
         self._sender = sender
         self._releases = releases
+        self._counting_local = asyncio.Lock()
+        """Is held while local copies are looked up and recorded, and while they are deleted."""
         self.silent = set[NodeId]()
         """The nodes that did not answer when they were asked for their copies of revoked computers' blocks.
 
@@ -73,7 +81,7 @@ class Inheritance(Component):
 
         The part must be stored locally. Other nodes are asked for copies that are not recorded yet.
         """
-        async with self._storage.offloading:
+        async with self._storage.offloading, self._counting_local:
             released = await self._storage.segments.released_in(part.digest)
             known = {*released, *await self._on_disk(self._copies.counted_claims, part.digest)}
             if new := [item for item in part.items if item.claim not in known]:
@@ -115,6 +123,7 @@ class Inheritance(Component):
                         proven = []
                 answers[node] = HeldBlocks(bits_of(found.lacking[node]), bits_of(proven), asking)
             await self._survey.record(part.digest, answers)
+        await self.record_local_share(part)
         gone = {index for index, block in enumerate(part.ids) if not found.holders[index] and block not in here}
         if not set(self._links.within_reach()).issuperset(self._members.others()):
             gone &= offered
@@ -187,7 +196,66 @@ class Inheritance(Component):
         This applies to each claim in the claim part `digest` whose blocks are now all stored locally.
         """
         if (wanted := await self._wanted_here(digest)) and (part := await self._storage.readable_part(digest)):
-            async with self._storage.offloading:
+            async with self._storage.offloading, self._counting_local:
                 missing = set(await self._store.missing(part.ids))
                 whole = [item.claim for item in part.items if item.claim in wanted and missing.isdisjoint(item.ids)]
                 await self._on_disk(self._offloaded.remove, digest, whole, self._liveness.holders())
+
+    # --- this node's share in a cluster
+
+    def is_shared(self, part: ClaimPart) -> bool:
+        """Whether a claim part is inherited, and a cluster shares its blocks. Every computer needs the catalog."""
+        return self._members.is_inherited(part) and not part.is_of_pages and bool(self._servers.clustered())
+
+    async def record_local_share(self, part: ClaimPart) -> None:
+        """Count those blocks of a revoked computer's claim part as local copies that this node stores now."""
+        async with self._counting_local:
+            await self._record_share(part)
+
+    async def _record_share(self, part: ClaimPart, without: Set[BlockId] = frozenset()) -> None:
+        share = 0
+        if self.is_shared(part):
+            absent = {*without, *await self._store.missing(list(part.sizes))}
+            share = bits_of(index for index, block in enumerate(part.ids) if block not in absent)
+        if share != await self._on_disk(self._copies.local_share, part.digest):
+            await self._on_disk(self._copies.set_local_share, part.digest, share, self._liveness.holders())
+
+    async def find_in_share(self, blocks: Sequence[BlockId]) -> set[BlockId]:
+        """Return the given blocks that count as this node's share of a revoked computer's data."""
+        found = set[BlockId]()
+        for part in await self._parts_with(blocks):
+            share = await self._on_disk(self._copies.local_share, part.digest)
+            found.update(part.ids[index] for index in indexes_of(share))
+        return found.intersection(blocks)
+
+    @asynccontextmanager
+    async def deleting(self, blocks: Set[BlockId]) -> AsyncIterator[None]:
+        """Stop counting the local copies of any inherited blocks among `blocks`, which the caller then deletes.
+
+        The records change first, so that a crash cannot leave a deleted copy counted.
+        """
+        async with self._counting_local:
+            parts = await self._parts_with(sorted(blocks))
+            for part in parts:
+                await self._record_share(part, without=blocks)
+                await self._adopt_again(part, blocks)
+            yield
+            # The store spares the blocks that a put or a retention protects.
+            for part in parts:
+                await self._record_share(part)
+
+    async def _adopt_again(self, part: ClaimPart, blocks: Set[BlockId]) -> None:
+        """Mark the claims that are stored here as a whole, but are about to lose some of `blocks`, as adopted."""
+        claims = {item.claim for item in part.items if not blocks.isdisjoint(item.ids)}
+        claims -= await self._on_disk(self._offloaded.of_part, part.digest)
+        claims -= await self._on_disk(self._offloaded.waiting, part.digest)
+        if claims:
+            await self._on_disk(self._offloaded.adopt, part.digest, claims, self._liveness.holders())
+
+    async def _parts_with(self, blocks: Sequence[BlockId]) -> list[ClaimPart]:
+        """Return the inherited claim parts that list any of the blocks."""
+        if not (blocks and self._members.revoked_devices()):
+            return []
+        digests = await self._storage.segments.parts_keeping(self._config.owner, blocks)
+        parts = [await self._storage.readable_part(digest) for digest in digests]
+        return [part for part in parts if part is not None and self._members.is_inherited(part)]

@@ -35,6 +35,7 @@ from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.audit import Auditor
+from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import Findings, Survey
@@ -80,6 +81,7 @@ class Offloader(Component):
         replicator: Replicator,
         auditor: Auditor,
         rebalancer: Rebalancer,
+        inheritance: Inheritance,
     ) -> None:
         super().__init__(context)
         self._store = context.storage.store
@@ -94,6 +96,7 @@ class Offloader(Component):
         self._replicator = replicator
         self._auditor = auditor
         self._rebalancer = rebalancer
+        self._inheritance = inheritance
         failure = "offloaded files lack copies, and cannot be fetched back"
         # The first review is delayed, so that connections to the other nodes exist by then.
         self._worker = PeriodicWorker(self._review, pause=self._timing.mend, log=_log, failure=failure)
@@ -148,10 +151,12 @@ class Offloader(Component):
         with suppress(IntegrityError, NotFoundError):
             part = await self._storage.load_part(digest)
             await self._stage_for_offline_nodes(part)
+            if self._members.is_inherited(part):
+                await self._inheritance.record_local_share(part)
             async with self._lock:
                 if self._offloaded.drops_local_copies:
                     await self._drop_local_copies(part)
-                await self._free(part)
+                await self._free(part, spares_share=True)
 
     async def _resume_for_online_holders(self) -> None:
         """Resume offloading as soon as a holder comes online or receives blocks, as it may leave again soon."""
@@ -400,11 +405,13 @@ class Offloader(Component):
         await self._segments.settle_pending()
         return short
 
-    async def _free(self, part: ClaimPart) -> tuple[int, dict[int, int]]:
+    async def _free(self, part: ClaimPart, *, spares_share: bool = False) -> tuple[int, dict[int, int]]:
         """Delete the local blocks of files that are to be kept only on other nodes, if those prove enough copies.
 
         This handles the blocks listed in `part`, and spares those that other files need locally. Returns the bytes
         freed, and the number of proven copies of each block that has too few, by its index in that list.
+
+        `spares_share` keeps this node's share of a revoked computer's blocks, which are no leftovers.
         """
         claims = await self._on_disk(self._offloaded.of_part, part.digest)
         sizes = freed_blocks(part, claims, self._config.page_size)
@@ -412,6 +419,9 @@ class Offloader(Component):
             part, await self._replicator.claims_without_local_copy(part.digest), offload.TINY_SIZE_MAX
         )
         kept_by = await self._segments.claims_on(list(sizes), self._config.owner)
+        if spares_share:
+            share = await self._inheritance.find_in_share(list(kept_by))
+            kept_by = {block: kept_by[block] for block in kept_by if block not in share}
         wanted, keeping = await self._unneeded(kept_by, waiting=True)
         shared = await self._find_shared(part, {block: kept_by[block] for block in kept_by if block not in wanted})
         wanted |= shared
@@ -439,7 +449,8 @@ class Offloader(Component):
                     agreed, their_claims = await self._rebalancer.find_surplus(part, asked, hand_over=True)
                     free = [block for block in free if block in agreed or block not in asked]
                     keeping |= their_claims
-                await self._segments.give_up(free, self._config.owner, sorted(keeping))
+                async with self._inheritance.deleting(set(free)):
+                    await self._segments.give_up(free, self._config.owner, sorted(keeping))
                 freed += sum(sizes[block] for block in free)
         finally:
             self._relied_on, self.pending_deletion = b"", frozenset()
@@ -545,7 +556,8 @@ class Offloader(Component):
         unneeded: set[BlockId] = set()
         for some in batched(blocks, LIST_MAX):
             kept_by = await self._segments.claims_on(some, self._config.owner)
-            unneeded |= (await self._unneeded(kept_by))[0].keys()
+            offloaded, _ = await self._unneeded(kept_by)
+            unneeded |= offloaded.keys() - await self._inheritance.find_in_share(list(offloaded))
         return [block for block in blocks if block not in unneeded]
 
     # --- for other nodes

@@ -31,6 +31,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
 from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.releases import PendingReleases
+from capsa.node.copies.shared_repair import SharedRepair
 from capsa.node.copies.survey import Survey
 from capsa.node.copies.zones import ZoneWatch
 from capsa.node.peer_stack import PeerStack
@@ -56,6 +57,7 @@ class Replicator(Component):
         survey: Survey,
         sender: CopySender,
         inheritance: Inheritance,
+        shared: SharedRepair,
         zones: ZoneWatch,
         releases: PendingReleases,
     ) -> None:
@@ -70,6 +72,7 @@ class Replicator(Component):
         self._survey = survey
         self._sender = sender
         self._inheritance = inheritance
+        self._shared = shared
         self._releases = releases
         self._zones = zones
         zones.on_found = self.wake
@@ -187,7 +190,8 @@ class Replicator(Component):
         """Whether the last repair of a list of blocks left copies missing, and no new node is available to take
         them.
         """
-        return part in self._asked and part not in self._replicating and not self._is_worth_retrying(part)
+        is_under_way = part in self._replicating or self._shared.is_waiting(part)
+        return part in self._asked and not is_under_way and not self._is_worth_retrying(part)
 
     async def claims_without_local_copy(self, digest: bytes) -> set[ClaimId]:
         """Return the claims (requests to keep blocks) whose data is deliberately stored without a local copy.
@@ -450,6 +454,7 @@ class Replicator(Component):
             digest: self._receipt_signers[digest] for digest in parts if digest in self._receipt_signers
         }
         self._gave_up.clear(but=set(parts))
+        self._shared.forget(but=set(parts))
         for digest in hurried.keys() - set(parts):
             self._finish_urgent_repair(digest, hurried[digest])
         parts, seen = [digest for digest in parts if not self._has_to_wait(digest)], set[BlockId]()
@@ -504,6 +509,7 @@ class Replicator(Component):
         """Whether retrying a claim part's repair may help, because a new node is available or a retry was requested."""
         takers = self._blocks.takers(pages=digest in self._of_pages) - self._gave_up.nodes(digest)
         is_due = digest in self._revisited or bool(takers - self._asked.get(digest, set()))
+        is_due = is_due or self._shared.is_due(digest)
         return is_due and digest not in self._replicating
 
     async def _complete_part(self, digest: bytes) -> None:
@@ -518,6 +524,9 @@ class Replicator(Component):
             return
         # The entry is set before the repair, so that `check` can remove it if more copies are lost meanwhile.
         self._asked[digest] = set()
+        if self._inheritance.is_shared(part) and not await self.claims_without_local_copy(digest):
+            await self._complete_shared(part)
+            return
         if in_too_few_zones := await self._zones.claims(digest):
             await self._send_missing(part, in_too_few_zones)
             if not await self._on_disk(self._copies.under_replicated_claims, digest):
@@ -536,6 +545,16 @@ class Replicator(Component):
         if self._members.chain.foreign:
             # An old disk image adopts its own later claims from a target, which may lack some of their blocks.
             await self._inheritance.fetch_local_copies(part, set(claims))
+
+    async def _complete_shared(self, part: ClaimPart) -> None:
+        """Make this node's part of the missing copies of a revoked computer's blocks, in a cluster."""
+        takers, is_urgent = self._blocks.takers(), part.digest in self._urgent
+        if is_urgent or part.digest in self._zones.parts or await self._inheritance.can_add_copy(part, takers):
+            await self._shared.repair(part, self.progress, is_urgent=is_urgent)
+        else:
+            self._shared.stop_waiting(part.digest)
+        if part.digest in self._asked:
+            self._asked[part.digest] = takers & self._blocks.takers()
 
     async def _complete_inherited(self, part: ClaimPart) -> None:
         """Make the missing copies of a revoked computer's blocks, preferably on this node, which needs no upload.

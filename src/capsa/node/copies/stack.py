@@ -27,6 +27,7 @@ from capsa.node.copies.overflow import Overflow
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
+from capsa.node.copies.shared_repair import SharedRepair
 from capsa.node.copies.survey import Survey
 from capsa.node.copies.writers import Writers
 from capsa.node.copies.zones import ZoneWatch
@@ -52,6 +53,7 @@ class ReplicationStack:
         self.releases = PendingReleases(context, peers, sender)
         self.inheritance = inheritance = Inheritance(context, peers, survey, fetcher, copy_sender, self.releases)
         self.zones = ZoneWatch(context, peers, placement)
+        shared_repair = SharedRepair(context, peers, placement, sender, survey, copy_sender, fetcher, inheritance)
         self.replicator = Replicator(
             context,
             peers,
@@ -61,6 +63,7 @@ class ReplicationStack:
             survey,
             copy_sender,
             inheritance,
+            shared_repair,
             self.zones,
             self.releases,
         )
@@ -86,7 +89,7 @@ class ReplicationStack:
         )
         self.rebalancer = Rebalancer(context, peers, placement, survey, copy_sender, self.releases, self.pause)
         self.offloader = Offloader(
-            context, peers, placement, survey, fetcher, self.replicator, self.auditor, self.rebalancer
+            context, peers, placement, survey, fetcher, self.replicator, self.auditor, self.rebalancer, inheritance
         )
         self.overflow = Overflow(context, peers, sender, self.pause, self.offloader, self.rebalancer)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)

@@ -100,6 +100,7 @@ class ZoneWatch(Component):
         return found
 
     def _find_claims(self, rule: ZoneRule, digest: bytes) -> set[ClaimId]:
-        claims, held = self._copies.claims_of(digest), self._copies.held(digest)
-        blocks = {one: rule.in_too_few_zones(held, one) for one in {claim.redundancy for claim in claims}}
-        return {claim.claim for claim in claims if blocks[claim.redundancy] & claim.bits}
+        held = self._copies.held(digest)
+        groups = [group for claim in self._copies.claims_of(digest) for group in claim.split()]
+        blocks = {one: rule.in_too_few_zones(held, one) for one in {claim.redundancy for _, claim in groups}}
+        return {claim.claim for bits, claim in groups if blocks[claim.redundancy] & bits}

@@ -99,6 +99,11 @@ class Servers(Component):
         clustered = sum(bool(role and role.is_server and role.is_clustered) for role in self.roles().values())
         return self.size() and (len(self.confirmed.hosts) or clustered)
 
+    def clustered(self) -> set[NodeId]:
+        """Return the servers of the owner's cluster, whether or not this computer is one; none if there is only one."""
+        servers = {node for node, role in self.roles().items() if role and role.is_server and role.is_clustered}
+        return servers if len(servers) > 1 else set()
+
     def is_outside_cluster(self, node: NodeId) -> bool:
         """Whether this computer is in a cluster in which another of the owner's computers has never been a server."""
         role = self.roles().get(node)

@@ -51,6 +51,8 @@ WITHOUT_LOCAL_COPY: Final = -2
 """The sentinel size in the table `offloaded` for a claim with no local copy, and no extra remote copy in its place."""
 WAITING: Final = -3
 """The sentinel size in the table `offloaded` for a claim that drops its local copy once remote copies are proven."""
+_HERE: Final = NodeId(b"")
+"""The sentinel node in the table `receipts` for this node's share of a revoked computer's blocks."""
 _RANGE: Final = """
 claims.claim, first, claims.blocks, copies,
     (SELECT size FROM offloaded WHERE offloaded.claim = claims.claim AND offloaded.part = claims.part)
@@ -280,7 +282,23 @@ class CopyRecords:
 
         `digest` identifies that list, a claim part. The result is empty if this node does not track its copies.
         """
-        return [_range(line) for line in self.database.rows(_CLAIMS_OF, self._number(digest))]
+        return self._claims_of(self._number(digest))
+
+    def local_share(self, digest: bytes) -> int:
+        """Return a bitmask of the blocks of a revoked computer's claim part whose copies on this node count."""
+        return self._local_share(self._number(digest))
+
+    @durably
+    def set_local_share(self, digest: bytes, bits: int, statuses: Mapping[NodeId, HolderStatus]) -> None:
+        """Record which blocks of a revoked computer's claim part this node stores, although it lacks whole claims."""
+        if not (number := self._number(digest)):
+            return
+        if bits:
+            line = (number, _HERE, pack_bits(bits), bits.bit_count(), 0.0)
+            self.database.rows("INSERT OR REPLACE INTO receipts VALUES(?,?,?,?,?)", *line)
+        else:
+            self.database.rows("DELETE FROM receipts WHERE part=? AND node=?", number, _HERE)
+        self._recount(digest, number, statuses)
 
     @contextmanager
     def asking(self) -> Iterator[PendingQuery]:
@@ -359,7 +377,7 @@ class CopyRecords:
     def holders(self) -> dict[NodeId, int]:
         """Return the number of this node's blocks that each holder has confirmed."""
         rows = self.database.rows("SELECT node, sum(blocks) FROM receipts GROUP BY node")
-        return {NodeId(node): int(str(blocks)) for node, blocks in rows if isinstance(node, bytes)}
+        return {NodeId(node): int(str(blocks)) for node, blocks in rows if isinstance(node, bytes) and node != _HERE}
 
     def parts_of(self, node: NodeId) -> list[PartHolding]:
         """Return which of this node's blocks another node holds, as one record for each claim part (list of blocks)."""
@@ -391,7 +409,8 @@ class CopyRecords:
         found: dict[ClaimId, CopyStatus] = {}
         for number, asked in ranges.items():
             there = held[number]
-            for claim, status in count_copies(asked, there, statuses, damaged_in.get(number, 0)).items():
+            with_share = _with_local_share(asked, there.pop(_HERE, 0))
+            for claim, status in count_copies(with_share, there, statuses, damaged_in.get(number, 0)).items():
                 found[claim] = worst((status, found.get(claim, status)))
             reach = sum(((1 << one.blocks) - 1) << one.first for one in asked)
             away = (node for node in there if statuses.get(node) in SILENT)
@@ -416,11 +435,11 @@ class CopyRecords:
         `index`.
         """
         rows = self.database.among(_RANGES, claims, part, index, limit)
-        return [
-            PartRange(int(str(number)), digest, _range(line))
-            for number, digest, *line in rows
-            if isinstance(digest, bytes)
-        ]
+        found: list[PartRange] = []
+        for (number, digest), lines in groupby(rows, lambda row: cast("tuple[int, bytes]", row[:2])):
+            claims_there = self._add_local_share(number, [_range(line[2:]) for line in lines])
+            found += (PartRange(number, digest, one) for one in claims_there)
+        return found
 
     # --- what is under-replicated
 
@@ -470,7 +489,7 @@ class CopyRecords:
         """Return how many claims have a block without a recorded copy on any of the nodes in `present`."""
         found = set(self.database.blobs(_ALONE))
         absent = [node for node in self.holders() if node not in present]
-        for digest in {part.digest for node in absent for part in self.parts_of(node)}:
+        for digest in {part.digest for node in (*absent, _HERE) for part in self.parts_of(node)}:
             number, there = self._number(digest), 0
             for node, bits in self._held(number).items():
                 there |= bits if node in present else 0
@@ -531,14 +550,24 @@ class CopyRecords:
         return int(str(rows[0][0])) if rows else 0
 
     def _held(self, number: int) -> dict[NodeId, int]:
-        rows = self.database.rows("SELECT node, held FROM receipts WHERE part=?", number)
+        rows = self.database.rows("SELECT node, held FROM receipts WHERE part=? AND node<>?", number, _HERE)
         return {NodeId(node): unpack_bits(held) for node, held in rows if isinstance(node, bytes)}
+
+    def _local_share(self, number: int) -> int:
+        rows = self.database.rows("SELECT held FROM receipts WHERE part=? AND node=?", number, _HERE)
+        return unpack_bits(rows[0][0]) if rows else 0
+
+    def _claims_of(self, number: int) -> list[ClaimRange]:
+        return self._add_local_share(number, [_range(line) for line in self.database.rows(_CLAIMS_OF, number)])
+
+    def _add_local_share(self, number: int, claims: list[ClaimRange]) -> list[ClaimRange]:
+        # Most claim parts have no offloaded claim, which saves every write a query.
+        return _with_local_share(claims, self._local_share(number) if any(one.offloaded for one in claims) else 0)
 
     def _recount(
         self, digest: bytes, number: int, statuses: Mapping[NodeId, HolderStatus]
     ) -> dict[ClaimId, CopyStatus]:
-        ranges = [_range(line) for line in self.database.rows(_CLAIMS_OF, number)]
-        found = count_copies(ranges, self._held(number), statuses)
+        found = count_copies(self._claims_of(number), self._held(number), statuses)
         self.on_changed(digest)
         self.database.rows("DELETE FROM short WHERE part=?", digest)
         for status, some in groupby(found, found.__getitem__):
@@ -566,6 +595,15 @@ def _mark_of(rule: CopyRule) -> bytes:
 def _range(line: Sequence[apsw.SQLiteValue]) -> ClaimRange:
     claim, first, blocks, copies, size = cast("tuple[ClaimId, int, int, int, int | None]", line)
     return ClaimRange(claim, first, blocks, copies, size not in (None, WAITING), size == WITHOUT_LOCAL_COPY)
+
+
+def _with_local_share(claims: list[ClaimRange], share: int) -> list[ClaimRange]:
+    """Let the blocks in the bitmask `share` count as local copies of those claims that would need one more copy."""
+    if not share:
+        return claims
+    return [
+        replace(one, local=share & one.bits) if one.offloaded and not one.without_local_copy else one for one in claims
+    ]
 
 
 def pack_bits(bits: int) -> bytes:

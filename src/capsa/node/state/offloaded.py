@@ -4,7 +4,8 @@ Each part of a claim is marked after enough nodes have proven its blocks, and be
 offloaded claim normally needs one extra remote copy. There are two special kinds:
 
 - *Adopted* claims are offloaded from the start, because another device stored their blocks. They get a local copy only
-  if that device was revoked and they lack copies (`capsa.node.copies.inheritance`).
+  if that device was revoked and they lack copies (`capsa.node.copies.inheritance`). In a cluster, single blocks of
+  such a claim may have a local copy, which `capsa.node.state.copies` records.
 - Claims *without a local copy* need no extra remote copy in place of the local one.
 """
 
@@ -72,6 +73,11 @@ class OffloadedClaims:
         self._copies.expect(part, statuses, without)
         if adopted := {item.claim for item in part.items if item.claim in elsewhere}:
             self._mark(part.digest, adopted - self.without_local_copy(part.digest), _ADOPTED, statuses)
+
+    @durably
+    def adopt(self, digest: bytes, claims: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]) -> None:
+        """Record that claims of another device, in the claim part `digest`, are no longer stored locally as a whole."""
+        self._mark(digest, claims, _ADOPTED, statuses)
 
     @durably
     def begin_dropping(

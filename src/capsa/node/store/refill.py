@@ -174,10 +174,13 @@ class Refiller(Component):
         if part.home == node or not await self._on_disk(self._state.copies.unknown, [part.digest]):
             offloaded = await self._on_disk(self._state.offloaded.of_part, part.digest)
             absent = await self._on_disk(self._state.offloaded.never_here, part.digest)
+            share = await self._on_disk(self._state.copies.local_share, part.digest)
             return [
                 (block, item.claim)
-                for block, size, item in part.blocks
-                if item.claim not in offloaded or (item.claim not in absent and size <= self._config.page_size)
+                for index, (block, size, item) in enumerate(part.blocks)
+                if item.claim not in offloaded
+                or (item.claim not in absent and size <= self._config.page_size)
+                or share >> index & 1
             ]
         return [
             (block, item.claim)
