@@ -71,6 +71,8 @@ class Timing(Struct, frozen=True):
     """The interval between audits of each holder, unless an event triggers one sooner."""
     confirm_returned: float = 30.0
     """The minimum interval between audits of a holder that keeps reconnecting."""
+    surplus: float = 3600.0
+    """The interval at which a server checks whether some of its copies may have become surplus."""
     mend: float = 60.0
     """The interval between attempts to repair damaged local blocks, unless an event triggers one sooner."""
     probe: float = 15.0

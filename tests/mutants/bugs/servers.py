@@ -157,4 +157,28 @@ SERVERS: Final[tuple[Mutant, ...]] = (
         needs=lambda plan: bool(plan.growth_events),
         workload=WORKLOAD,
     ),
+    mutant(
+        "a server takes a needed copy for a surplus one",
+        {Invariant.NOTHING_DROPPED},
+        Edit(
+            "core/copies/surplus.py",
+            """
+        if len(others) >= wanted and _measure_spread(others, wanted) == spread:
+""",
+            """
+        if len(keepers) >= wanted and _measure_spread(others, wanted) == spread:
+""",
+        ),
+        Edit(
+            "node/copies/surplus.py",
+            """
+                if len(holders) > item.copies:
+""",
+            """
+                if holders:
+""",
+        ),
+        needs=lambda plan: bool(plan.surplus_events),
+        workload=WORKLOAD,
+    ),
 )

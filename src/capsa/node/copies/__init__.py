@@ -8,7 +8,8 @@ background jobs build on these two, and only select the claim parts to work on:
 - `orphans` repairs blocks whose owner's node is gone.
 - `last_copies` adds a copy of blocks whose holders will soon all be offline.
 - `rebalancer` moves other owners' blocks off this node, and `offload` drops the local copies of this node's own blocks.
-  Only these two jobs delete anything. `overflow` uses both to hand data to the owner's emptier hosts.
+  Only these two jobs delete anything. `overflow` uses both to hand data to the owner's emptier hosts, and
+  `surplus` uses the first to delete the copies that a cluster has too many of.
 - `zones` finds the blocks whose copies are in too few zones, for `replicator`.
 
 `inventories` compares checksums to find accidental losses, `damage` subtracts known losses from the copy counts, and

@@ -223,9 +223,10 @@ class Inheritance(Component):
     async def find_in_share(self, blocks: Sequence[BlockId]) -> set[BlockId]:
         """Return the given blocks that count as this node's share of a revoked computer's data."""
         found = set[BlockId]()
-        for part in await self._parts_with(blocks):
-            share = await self._on_disk(self._copies.local_share, part.digest)
-            found.update(part.ids[index] for index in indexes_of(share))
+        for digest in await self._find_parts(blocks):
+            share = await self._on_disk(self._copies.local_share, digest)
+            if share and (part := await self._storage.readable_part(digest)):
+                found.update(part.ids[index] for index in indexes_of(share))
         return found.intersection(blocks)
 
     @asynccontextmanager
@@ -235,7 +236,8 @@ class Inheritance(Component):
         The records change first, so that a crash cannot leave a deleted copy counted.
         """
         async with self._counting_local:
-            parts = await self._parts_with(sorted(blocks))
+            loaded = [await self._storage.readable_part(digest) for digest in await self._find_parts(sorted(blocks))]
+            parts = [part for part in loaded if part is not None and self._members.is_inherited(part)]
             for part in parts:
                 await self._record_share(part, without=blocks)
                 await self._adopt_again(part, blocks)
@@ -252,10 +254,8 @@ class Inheritance(Component):
         if claims:
             await self._on_disk(self._offloaded.adopt, part.digest, claims, self._liveness.holders())
 
-    async def _parts_with(self, blocks: Sequence[BlockId]) -> list[ClaimPart]:
-        """Return the inherited claim parts that list any of the blocks."""
+    async def _find_parts(self, blocks: Sequence[BlockId]) -> list[bytes]:
+        """Return the digests of the owner's claim parts that list any of the blocks; none if nothing is inherited."""
         if not (blocks and self._members.revoked_devices()):
             return []
-        digests = await self._storage.segments.parts_keeping(self._config.owner, blocks)
-        parts = [await self._storage.readable_part(digest) for digest in digests]
-        return [part for part in parts if part is not None and self._members.is_inherited(part)]
+        return await self._storage.segments.parts_keeping(self._config.owner, blocks)

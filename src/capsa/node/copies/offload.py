@@ -113,6 +113,8 @@ class Offloader(Component):
 
         The keys are the digests of claim parts (lists of blocks), and each node has a bitmask of those blocks.
         """
+        self._shared_parts = set[bytes]()
+        """The inherited claim parts whose blocks a cluster shares. Only their first review after a start finds work."""
         self._present_holders: dict[NodeId, int] = {}
         self._staged_sizes: dict[bytes, int] = {}
         """For each claim part, the bytes that are staged locally until an offline node returns to receive a copy."""
@@ -139,8 +141,11 @@ class Offloader(Component):
     async def _review(self) -> None:
         self._worker.pause = self._timing.collect
         try:
-            for digest in await self._on_disk(self._offloaded.parts):
-                await self._review_part(digest)
+            parts = await self._on_disk(self._offloaded.parts)
+            self._shared_parts.intersection_update(() if self._offloaded.drops_local_copies else parts)
+            for digest in parts:
+                if digest not in self._shared_parts:
+                    await self._review_part(digest)
         except CapsaError as error:
             _log.warning("offloaded files are still on this disk: %s", error.message)
         await self._fetch_back_under_replicated()
@@ -151,8 +156,9 @@ class Offloader(Component):
         with suppress(IntegrityError, NotFoundError):
             part = await self._storage.load_part(digest)
             await self._stage_for_offline_nodes(part)
-            if self._members.is_inherited(part):
+            if self._inheritance.is_shared(part):
                 await self._inheritance.record_local_share(part)
+                self._shared_parts.add(digest)
             async with self._lock:
                 if self._offloaded.drops_local_copies:
                     await self._drop_local_copies(part)
@@ -578,6 +584,11 @@ class Offloader(Component):
             return
         if (part := await self._storage.readable_part(digest)) is None:
             raise refused
+        if self._inheritance.is_shared(part):
+            # The holder does not ask for permission. It has proven the other copies, which may include this node's.
+            await self._inheritance.record_local_share(part)
+            await self._auditor.given_up(node, digest, indexes)
+            return
         needed = [i for i in indexes if i < len(part.blocks) and part.blocks[i][2].claim in claims]
         held, takers = await self._on_disk(self._copies.held, digest), self._placement.takers()
         without_local_copy = await self._replicator.claims_without_local_copy(digest)

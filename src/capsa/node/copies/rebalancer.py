@@ -2,7 +2,8 @@
 
 Surplus copies are deleted when space is short, all blocks of an owner are moved when the operator evicts that owner,
 and everything is moved before this node leaves the network. With `offload_when_full`, the copies for the owner's other
-hosts are moved too (`capsa.node.copies.overflow`).
+hosts are moved too (`capsa.node.copies.overflow`). The servers of a cluster delete the surplus copies of their owner's
+blocks without waiting for a shortage (`capsa.node.copies.surplus`).
 
 A block is deleted only after other nodes have just read and proven all wanted copies. While they are asked, this node
 denies holding the block, so that two nodes never rely on each other and both delete it. An index that is rebuilt from
@@ -25,10 +26,11 @@ from msgspec.structs import replace
 from capsa.advice import at_terminal
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import Evict, Evicted, OwnerSize
-from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.copies.holder_status import HolderStatus, bits_of
 from capsa.core.copies.overflow import plan_replacement
 from capsa.core.copies.plan import Need
 from capsa.core.copies.redundancy import Redundancy
+from capsa.core.copies.surplus import Holder, choose_keepers
 from capsa.core.copies.watched import WatchedPart
 from capsa.core.ids import ID_SIZE, BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.messages import LIST_MAX, GetPartHolders, GivenUp
@@ -40,10 +42,14 @@ from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.sender import BackoffList
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopySender, Delivery
+from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.survey import Layout, Survey
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
+from capsa.node.state.copies import HeldBlocks
+from capsa.runtime import concurrently
+from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
 _EVICTED: Final = "evicted"
@@ -107,6 +113,7 @@ class Rebalancer(Component):
         sender: CopySender,
         releases: PendingReleases,
         pause: Pause,
+        inheritance: Inheritance,
     ) -> None:
         super().__init__(context)
         self._store = context.storage.store
@@ -116,6 +123,7 @@ class Rebalancer(Component):
         self._sender = sender
         self._releases = releases
         self._pause = pause
+        self._inheritance = inheritance
         # The first pass comes early, because the node may have been restarted with a smaller capacity.
         first = min(self._timing.confirm_returned, self._timing.collect)
         self._worker = PeriodicWorker(
@@ -126,7 +134,7 @@ class Rebalancer(Component):
         self._pending_deletion = frozenset[BlockId]()
         """Blocks that may be about to be deleted here."""
         self._handing_over = asyncio.Lock()
-        """Is held while `_pending_deletion` is in use, because two jobs move blocks."""
+        """Is held while `_pending_deletion` is in use, because several jobs move blocks."""
         self.evicted: set[OwnerId] = set()
         self._stuck = set[OwnerId]()
         """Evicted owners whose remaining blocks could not be moved in the last attempt."""
@@ -311,7 +319,64 @@ class Rebalancer(Component):
                 needs[index] = need
             elif need is not None and wanted.may_drop(len(holders[index])):
                 ready.append(index)
+                if wanted.at_home:
+                    holders[index].add(part.home)
         return _RemoteCopies(ready, sorted({*here} - {*ready}), needs, counts_home=True, holders=holders)
+
+    async def _find_surplus_in_cluster(self, part: ClaimPart, among: Container[BlockId]) -> _RemoteCopies:
+        """Check which of the blocks in `among` have all their copies on holders that keep them, without this server."""
+        claimed, layout = set(await self._survey.claimed_here(part)), self._survey.layout(part)
+        here = [index for index in sorted(claimed) if part.ids[index] in among]
+        # A released claim may still be retained, and want more copies.
+        retained = [i for i, (_, _, item) in enumerate(part.blocks) if item.retain_until and i not in claimed]
+        wanted = await self._find_wanted(part, here, layout) if here else {}
+        hosts = layout.present & self._peers.members.other_computers()
+        asked = {index: hosts.union(layout.likely_holders(index, one.wanted)) for index, one in wanted.items()}
+        proven = (await self._survey.prove(part.ids, asked, for_deletion=True)).holders
+        keepers = dict[int, set[NodeId]]()
+        for index, redundancy in wanted.items():
+            counted = replace(redundancy, at_home=redundancy.at_home and part.home in proven[index])
+            chosen = self.choose_keepers(part, layout.order(index), proven[index], counted)
+            if self._config.node not in chosen:
+                keepers[index] = chosen
+        needed = sorted({*here, *retained} - keepers.keys())
+        return _RemoteCopies([*keepers], needed, {}, counts_home=layout.home is HolderStatus.PRESENT, holders=keepers)
+
+    async def _find_wanted(self, part: ClaimPart, indexes: Sequence[int], layout: Layout) -> dict[int, Redundancy]:
+        """Return the copies that blocks of this owner need, by index. Blocks that must stay in any case are left out.
+
+        Those are this node's own blocks, and the blocks of a computer that cannot be asked.
+        """
+        items = {index: part.blocks[index][2] for index in indexes}
+        if self._inheritance.is_shared(part):
+            # Release 0.6.0 does not count its own share, and would make the copies again, even if it is off now.
+            if None in self._peers.servers.roles().values():
+                return {}
+            return {index: Redundancy(item.copies, at_home=False) for index, item in items.items()}
+        can_ask = not self._peers.members.is_own(part) and layout.home is HolderStatus.PRESENT
+        if not can_ask or (kept := await self._ask_how_kept(part)) is None:
+            return {}
+        return {index: Redundancy(item.copies, not kept.offloaded >> index & 1) for index, item in items.items()}
+
+    def choose_keepers(
+        self, part: ClaimPart, order: Sequence[NodeId], holders: Set[NodeId], wanted: Redundancy
+    ) -> set[NodeId]:
+        """Return the nodes whose copies of a block stay, among this node and the other `holders`.
+
+        `order` is the block's placement order. A node that is not in it stores nothing for others, and does not count.
+        """
+        me, servers = self._config.node, self._peers.servers.clustered()
+
+        def describe(node: NodeId) -> Holder | None:
+            if (record := self._peers.members.record(node)) is None:
+                return None
+            return Holder(node, OwnerId(record.owner), record.zone, node in servers, record.full)
+
+        ranked = [describe(node) for node in dict.fromkeys((*order, me)) if node == me or node in holders]
+        if None in ranked:
+            return {me}
+        home = describe(part.home) if wanted.at_home else None
+        return choose_keepers([*filter(None, ranked)], wanted=wanted.before_drop + wanted.at_home, home=home)
 
     async def _ask_how_kept(self, part: ClaimPart) -> WatchedPart | None:
         """Ask the host that stored a claim part which blocks it has offloaded; None if it does not track the part."""
@@ -410,6 +475,13 @@ class Rebalancer(Component):
         """
         await self._move_found(part, partial(self._find_on_other_hosts, receivers=receivers), is_urgent=True)
 
+    async def delete_surplus(self, part: ClaimPart, blocks: Set[BlockId]) -> None:
+        """Delete those of the given blocks of the owner's claim part that the cluster does not need on this server.
+
+        Raises if a holder's copy is not intact, or if the computer that stored the blocks objects.
+        """
+        await self._move_found(part, self._find_surplus_in_cluster, among=blocks, surplus=True)
+
     async def _move(self, part: ClaimPart, *, surplus: bool) -> int:
         """Move another owner's blocks off this node. With `surplus`, only excess copies are deleted."""
         move = partial(self._move_found, part, partial(self._find_elsewhere, surplus=surplus), surplus=surplus)
@@ -420,16 +492,22 @@ class Rebalancer(Component):
             return await move()
 
     async def _move_found(
-        self, part: ClaimPart, find: _Finder, *, surplus: bool = False, is_urgent: bool = False
+        self,
+        part: ClaimPart,
+        find: _Finder,
+        *,
+        among: Container[BlockId] | None = None,
+        surplus: bool = False,
+        is_urgent: bool = False,
     ) -> int:
         """Move a claim part's blocks off this node, and return the number of bytes freed.
 
         A block is deleted once `find` says that other nodes have enough copies, unless another claim needs it here.
-        With `surplus`, nothing is uploaded.
+        `among` limits the blocks. With `surplus`, nothing is uploaded.
         """
         if surplus and not self._can_notify(part.home):
             return 0
-        find_all = partial(find, part, part.sizes)
+        find_all = partial(find, part, part.sizes if among is None else among)
         async with self._handed_over(part, find_all, send=not surplus, is_urgent=is_urgent) as found:
             free = _blocks_at(part, found.ready) - _blocks_at(part, found.needed)
             parts = [(part, found)]
@@ -447,7 +525,8 @@ class Rebalancer(Component):
                         each, elsewhere, [index for index, block in enumerate(each.ids) if block in free]
                     )
                 claims = [item.claim for each, _ in parts for item in each.items]
-                await self._storage.segments.give_up(sorted(free), part.owner, claims)
+                async with self._inheritance.deleting(free):
+                    await self._storage.segments.give_up(sorted(free), part.owner, claims)
             return sum(part.sizes[block] for block in free)
 
     async def find_surplus(
@@ -514,12 +593,15 @@ class Rebalancer(Component):
             raise IntegrityError("Another holder has not proven that its copy is intact.")
         held = defaultdict[NodeId, list[int]](list)
         for index in indexes:
-            for node in sorted(found.holders.get(index, ())):
+            for node in sorted(found.holders.get(index, frozenset()) - {part.home}):
                 held[node].append(index)
         for node, some in held.items():
             await self._sender.share_part(part, node, some)
         if found.counts_home:
             await self._notify_owner_node(part, indexes)
+        elif self._inheritance.is_shared(part):
+            await self._survey.record(part.digest, {node: HeldBlocks(0, bits_of(some)) for node, some in held.items()})
+            await self._notify_other_computers(part, indexes)
 
     def _can_notify(self, home: NodeId) -> bool:
         """Whether an owner's node is lost, or can be notified that this node is deleting its copies."""
@@ -530,6 +612,16 @@ class Rebalancer(Component):
         """Notify the owner's node that blocks will be deleted here. Raises if it objects, as for offloaded blocks."""
         session = await self._peers.links.session(part.home)
         await session.call(GivenUp(part.digest, tuple(indexes)), timeout=self._timing.ask)
+
+    async def _notify_other_computers(self, part: ClaimPart, indexes: Sequence[int]) -> None:
+        """Notify the owner's computers that inherited blocks will be deleted here. Each of them counts the copies."""
+
+        async def notify(node: NodeId) -> None:
+            with suppress_and_log(CapsaError, reason="That computer's next audit finds out where the copies are."):
+                await self._peers.links.ask(node, GivenUp(part.digest, tuple(indexes)))
+
+        online = self._peers.members.other_computers().intersection(self._peers.liveness.present())
+        await concurrently(map(notify, sorted(online)))
 
 
 @contextmanager

@@ -527,6 +527,7 @@ class Replicator(Component):
         if self._inheritance.is_shared(part) and not await self.claims_without_local_copy(digest):
             await self._complete_shared(part)
             return
+        self._shared.stop_waiting(digest)
         if in_too_few_zones := await self._zones.claims(digest):
             await self._send_missing(part, in_too_few_zones)
             if not await self._on_disk(self._copies.under_replicated_claims, digest):

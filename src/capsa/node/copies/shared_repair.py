@@ -79,7 +79,7 @@ class SharedRepair(Component):
         return digest in self._waits and loop_time() >= self._waits[digest].due_at
 
     def stop_waiting(self, digest: bytes) -> None:
-        """Stop looking at a claim part, whose blocks cannot get another copy anywhere."""
+        """Stop waiting for other servers to repair blocks of a claim part."""
         self._waits.pop(digest, None)
 
     def forget(self, *, but: Container[bytes]) -> None:

@@ -28,6 +28,7 @@ from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.shared_repair import SharedRepair
+from capsa.node.copies.surplus import SurplusRemoval
 from capsa.node.copies.survey import Survey
 from capsa.node.copies.writers import Writers
 from capsa.node.copies.zones import ZoneWatch
@@ -87,11 +88,14 @@ class ReplicationStack:
             zones=self.zones,
             search=self.inheritance_search,
         )
-        self.rebalancer = Rebalancer(context, peers, placement, survey, copy_sender, self.releases, self.pause)
+        self.rebalancer = Rebalancer(
+            context, peers, placement, survey, copy_sender, self.releases, self.pause, inheritance
+        )
         self.offloader = Offloader(
             context, peers, placement, survey, fetcher, self.replicator, self.auditor, self.rebalancer, inheritance
         )
         self.overflow = Overflow(context, peers, sender, self.pause, self.offloader, self.rebalancer)
+        self.surplus = SurplusRemoval(context, peers, survey, fetcher, self.pause, self.rebalancer)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
@@ -104,6 +108,7 @@ class ReplicationStack:
         self.sender.clear_refusals(session.peer.node)
         self.auditor.on_connected(session.peer.node)
         self.census.on_connected(session.peer.node)
+        self.surplus.on_connected(session.peer.node)
         self.replicator.wake()
         self.releases.wake()
         self.inheritance_search.wake()
@@ -143,6 +148,8 @@ class ReplicationStack:
             group.create_task(self.census.run())
             if self.overflow.is_on:
                 group.create_task(self.overflow.run())
+            if self._serving and self.surplus.is_on:
+                group.create_task(self.surplus.run())
             if self._serving:
                 group.create_task(self.sums.run())
                 group.create_task(self.orphans.run())

@@ -32,6 +32,7 @@ class Invariant(StrEnum):
     ONE_PLAINTEXT = "no key and nonce for two plaintexts"
     REPLICATED = "after healing all copies are there, and no queue is left"
     REPAIRED = "when a node is gone for good, the others make up for its copies"
+    NO_SURPLUS = "after healing, the servers have deleted all surplus copies"
     AGREED = "after healing all members agree on who is one"
     REVOKED_OUT = "a revoked owner or device has no session, and gets nothing new"
     OTHERS_STAY = "a revocation puts out nobody else"

@@ -16,7 +16,8 @@ Their disks hang or crawl, and they are stopped cleanly.
 
 In half of the runs, the nodes then become servers with a `quorum`. Rival `programs` use counters, locks, uploads
 and plain writes on any host, and each name must behave like one register.
-A quarter of the runs continue with `growth` instead: hosts run full and are added, and no deletion may cost a block a
-copy (`deletions`). The last quarter continues with `lifecycle` rules and wrong clocks: nothing may expire early or
+An eighth of the runs continue with `growth` instead: hosts run full and are added, and no deletion may cost a block a
+copy (`deletions`). In another eighth, servers stay away, are added and are replaced, and must delete all `surplus`
+copies. The last quarter continues with `lifecycle` rules and wrong clocks: nothing may expire early or
 while it is retained, and what is due must expire while one host is lost (`expiries`).
 """

@@ -146,6 +146,10 @@ class Servers(Machines):
         self.start(home)
         return home
 
+    def change_timing(self, home: str, **intervals: float) -> None:
+        """Change fields of a node's `Timing`, from its next start on."""
+        self.grid.change(home, timing=replace(self.grid.members[home].config.timing, **intervals))
+
     async def require_quorum(self) -> None:
         """Make each node a server, in a rolling restart."""
         await self._restart_with(is_server=True)

@@ -7,22 +7,16 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.copies.verification import verify_copies
-from capsa.runtime import TaskGroup
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.swarm.servers.deletions import DeletionWatch
 from capsa.testing.swarm.servers.plans import GrowthEvent
-from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.servers.steady_client import SteadyClient
 from capsa.testing.world.disk import DISK_SIZE
 
-_SIZE: Final = 3_000
 _FIRST_WRITES: Final = 2
 """The number of files that each host stores before the first host runs full."""
-_PAUSE_SECONDS_MAX: Final = 12.0
 _EVENT_SECONDS: Final = (0.0, 1.0, 8.0, 20.0)
 """The choices for the time between two events. Hosts that run full at the same time move the same blocks at once."""
-_REPEATED_SHARE: Final = 0.25
-"""The share of the writes whose content an earlier write has stored, so that several hosts claim the same blocks."""
 
 
 class GrowthTrial:
@@ -33,9 +27,7 @@ class GrowthTrial:
         self._done = done
         self._rng = servers.world.rng
         self._watch = DeletionWatch(servers.grid, copies=1 + copies)
-        self._acknowledged: dict[str, bytes] = {}
-        self._writes = 0
-        self._is_over = False
+        self._client = SteadyClient(servers, "growth")
 
     async def run(self, events: Sequence[GrowthEvent]) -> None:
         """Turn the setting on, and keep writing through the events; raise a `ViolationError` if a copy is lost."""
@@ -44,17 +36,13 @@ class GrowthTrial:
             self._watch.watch(home)
         await servers.offload_when_full()
         for home in servers.homes * _FIRST_WRITES:
-            await self._write(home)
-        async with TaskGroup() as group:
-            group.create_task(self._be_client())
-            try:
-                for event in events:
-                    servers.world.trace.note("act", event)
-                    await self._let_happen(event)
-                    self._done[event] += 1
-                    await asyncio.sleep(self._rng.choice(_EVENT_SECONDS))
-            finally:
-                self._is_over = True
+            await self._client.write(home)
+        async with self._client.writing():
+            for event in events:
+                servers.world.trace.note("act", event)
+                await self._let_happen(event)
+                self._done[event] += 1
+                await asyncio.sleep(self._rng.choice(_EVENT_SECONDS))
         servers.split()
         for home in servers.homes:
             servers.host(home).disk.capacity = DISK_SIZE
@@ -62,7 +50,7 @@ class GrowthTrial:
                 servers.start(home)
         await servers.settle()
         await servers.catch_up()
-        await self._check_files(self._rng.choice(servers.homes))
+        await self._client.check_files(self._rng.choice(servers.homes))
         self._done["copy deleted by a full host"] += self._watch.deleted.total()
 
     async def _let_happen(self, event: GrowthEvent) -> None:
@@ -82,24 +70,3 @@ class GrowthTrial:
                 await servers.cut_power(home)
             case GrowthEvent.POWER:
                 servers.start(home)
-
-    async def _be_client(self) -> None:
-        while not self._is_over:
-            await self._write(self._rng.choice(self._servers.homes))
-            await asyncio.sleep(self._rng.uniform(0.0, _PAUSE_SECONDS_MAX))
-
-    async def _write(self, home: str) -> None:
-        self._writes += 1
-        is_repeated = self._acknowledged and self._rng.random() < _REPEATED_SHARE
-        data = self._rng.choice([*self._acknowledged.values()]) if is_repeated else self._rng.randbytes(_SIZE)
-        path = f"growth/{self._writes}"
-        outcome = await self._servers.run(home, lambda client: client.put({path: data}))
-        if isinstance(outcome, list) and outcome[0].error is None:
-            self._acknowledged[path] = data
-
-    async def _check_files(self, home: str) -> None:
-        for path, data in self._acknowledged.items():
-            if await self._servers.grid.get_path(home, path) != data:
-                violated(Invariant.READS_BACK, f"{home} does not read {path}")
-        if lacking := list((await self._servers.command(home, verify_copies)).lacking):
-            violated(Invariant.REPLICATED, f"{home} misses copies of {lacking}")

@@ -64,7 +64,18 @@ class LifecycleEvent(StrEnum):
     POWER = "switch a node off or on under lifecycle rules"
 
 
-_SEEDS_PER_GROWTH: Final = 4
+class SurplusEvent(StrEnum):
+    """What happens to servers that delete surplus copies, while a client keeps writing."""
+
+    OUTAGE = "keep a server off until its copies are replaced"
+    ADD = "add a server that takes its share"
+    REPLACE = "replace a lost server"
+    SPLIT = "cut a server off or heal the network while surplus copies are deleted"
+    POWER = "switch a server off or on while surplus copies are deleted"
+
+
+_SEEDS_PER_GROWTH: Final = 8
+_SEEDS_PER_SURPLUS: Final = 8
 _SEEDS_PER_LIFECYCLE: Final = 4
 _SEEDS_PER_QUORUM: Final = 2
 _SEEDS_PER_SHARED_KEY: Final = 8
@@ -103,6 +114,8 @@ class ServersPlan(Struct, frozen=True):
     """Whether a shared access key is added first, and removed amid the actions."""
     lifecycle_events: tuple[LifecycleEvent, ...] = ()
     """The events of a third last phase, in which buckets have lifecycle rules; empty if the run has none."""
+    surplus_events: tuple[SurplusEvent, ...] = ()
+    """The events of a fourth last phase, in which servers delete surplus copies; empty if the run has none."""
 
 
 def draw_servers(seed: int) -> ServersPlan:
@@ -128,6 +141,7 @@ def draw_servers(seed: int) -> ServersPlan:
         growth_events=_draw_growth_events(seeded_rng(seed, "growth")) if seed % _SEEDS_PER_GROWTH == 1 else (),
         has_shared_key=seed % _SEEDS_PER_SHARED_KEY == _SEEDS_PER_SHARED_KEY - 1,
         lifecycle_events=_draw_lifecycle_events(seeded_rng(seed, "lifecycle")) if has_lifecycle else (),
+        surplus_events=_draw_surplus_events(seeded_rng(seed, "surplus")) if seed % _SEEDS_PER_SURPLUS == 5 else (),
     )
 
 
@@ -147,6 +161,13 @@ def _draw_lifecycle_events(rng: random.Random) -> tuple[LifecycleEvent, ...]:
     weights = {**dict.fromkeys(LifecycleEvent, 1), LifecycleEvent.DAYS: 5, LifecycleEvent.RACE: 2}
     weights |= {LifecycleEvent.WRITE: 2, LifecycleEvent.CLOCK: 2}
     return LifecycleEvent.WRITE, *rng.choices(list(weights), list(weights.values()), k=rng.randint(8, 14))
+
+
+def _draw_surplus_events(rng: random.Random) -> tuple[SurplusEvent, ...]:
+    others = rng.choices((SurplusEvent.SPLIT, SurplusEvent.POWER), k=rng.randint(1, 3))
+    events = [*others, SurplusEvent.OUTAGE, SurplusEvent.ADD, *[SurplusEvent.REPLACE] * rng.randrange(2)]
+    rng.shuffle(events)
+    return tuple(events)
 
 
 def _add_sicknesses(actions: Sequence[Action], homes: Sequence[str], rng: random.Random) -> tuple[Action, ...]:
@@ -172,3 +193,4 @@ def describe_servers(plan: ServersPlan) -> Iterator[str]:
     yield from plan.quorum_events
     yield from plan.growth_events
     yield from plan.lifecycle_events
+    yield from plan.surplus_events

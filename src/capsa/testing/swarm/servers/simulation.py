@@ -30,6 +30,7 @@ from capsa.testing.swarm.servers.lifecycle import LifecycleTrial
 from capsa.testing.swarm.servers.plans import Action, ActionKind, ServersPlan
 from capsa.testing.swarm.servers.quorum import QuorumTrial
 from capsa.testing.swarm.servers.shared_key import SharedKeyTrial
+from capsa.testing.swarm.servers.surplus import SurplusTrial
 from capsa.testing.swarm.violations import Invariant, bound_seconds, ending_within, violated
 from capsa.testing.swarm.years.folders import scratch_folder
 from capsa.testing.world.members import Content
@@ -115,6 +116,8 @@ class ServersSimulation:
             await GrowthTrial(servers, self._plan.copies, self._done).run(self._plan.growth_events)
         if self._plan.lifecycle_events:
             await LifecycleTrial(servers, self._done).run(self._plan.lifecycle_events)
+        if self._plan.surplus_events:
+            await SurplusTrial(servers, self._plan.copies, self._done).run(self._plan.surplus_events)
 
     async def _do(self, action: Action) -> None:
         servers, host = self._servers, self._servers.host(action.home)

@@ -1,0 +1,138 @@
+"""The last phase of some runs: servers stay away, are added and replaced, and delete the copies that this leaves."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from capsa.api.copies.wait import wait_for_copies
+from capsa.api.health.assessment import assess
+from capsa.api.home.connection import CommandContext
+from capsa.api.members.revoke import revoke
+from capsa.client.files.blocks import block_ids
+from capsa.core.health.files import Safety
+from capsa.core.ids import format_id
+from capsa.testing.swarm.servers.cluster import Servers
+from capsa.testing.swarm.servers.deletions import DeletionWatch
+from capsa.testing.swarm.servers.plans import SurplusEvent
+from capsa.testing.swarm.servers.steady_client import SteadyClient
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.world.members import SHAPE, SimulatedClient
+
+LOOK_SECONDS: Final = 20.0
+"""The interval at which the servers look for surplus copies."""
+_REPAIR_AFTER_SECONDS: Final = 15.0
+_OUTAGE_SECONDS: Final = 60.0
+_EVENT_SECONDS: Final = (0.0, 8.0, 20.0, 40.0)
+"""The choices for the time between two events."""
+_CLEANING_SECONDS: Final = 150.0
+_POLL_SECONDS: Final = 30.0
+"""How long a host may take to ask the holders about the files of the other hosts."""
+
+
+async def check_green(connection: CommandContext) -> None:
+    """Raise a `ViolationError` unless the health status is green, and `wait` has nothing to wait for."""
+    if lacking := await wait_for_copies(connection, [], _POLL_SECONDS):
+        violated(Invariant.GREEN_IN_THE_END, f"`wait` waits for {lacking} files")
+    assessment = await assess(connection, None)
+    if assessment.health_status.safety is not Safety.SAFE:
+        violated(Invariant.GREEN_IN_THE_END, repr(assessment.health_status))
+
+
+class SurplusTrial:
+    """Checks that no deletion costs a block a copy, and that each block has exactly its copies in the end."""
+
+    def __init__(self, servers: Servers, copies: int, done: Counter[str]) -> None:
+        self._servers = servers
+        self._done = done
+        self._rng = servers.world.rng
+        self._wanted = 1 + copies
+        self._watch = DeletionWatch(servers.grid, copies=self._wanted)
+        self._client = SteadyClient(servers, "surplus")
+        self._introducer = servers.homes[0]
+        """The host whose address added hosts know. It is never replaced, so that they can find the network."""
+        self._hosts = list(servers.homes)
+        """The hosts that are not revoked."""
+
+    async def run(self, events: Sequence[SurplusEvent]) -> None:
+        """Make the nodes servers, and keep writing through the events; raise a `ViolationError` for a wrong result."""
+        servers = self._servers
+        for home in servers.homes:
+            self._watch.watch(home)
+            servers.change_timing(home, repair_after=_REPAIR_AFTER_SECONDS, surplus=LOOK_SECONDS)
+        await servers.require_quorum()
+        for home in servers.homes:
+            await self._client.write(home)
+        async with self._client.writing():
+            for event in events:
+                servers.world.trace.note("act", event)
+                await self._let_happen(event)
+                self._done[event] += 1
+                await asyncio.sleep(self._rng.choice(_EVENT_SECONDS))
+        await self._heal()
+        await asyncio.sleep(_CLEANING_SECONDS)
+        await servers.catch_up()
+        home = self._rng.choice(self._hosts)
+        await servers.grid.run(home, self._check_no_surplus)
+        await self._client.check_files(home)
+        for home in self._hosts:
+            await servers.command(home, check_green)
+        self._done["surplus copy deleted"] += self._watch.deleted.total()
+
+    async def _let_happen(self, event: SurplusEvent) -> None:
+        servers, home = self._servers, self._rng.choice(self._hosts)
+        match event:
+            case SurplusEvent.OUTAGE:
+                await self._heal()
+                await servers.cut_power(home)
+                await asyncio.sleep(_OUTAGE_SECONDS)
+                servers.start(home)
+            case SurplusEvent.ADD:
+                self._add_host()
+            case SurplusEvent.REPLACE:
+                await self._replace(self._rng.choice(self._hosts[1:]))
+            case SurplusEvent.SPLIT:
+                servers.split(*self._rng.sample(self._hosts, self._rng.randrange(2)))
+            case SurplusEvent.POWER if servers.host(home).running:
+                await servers.cut_power(home)
+            case SurplusEvent.POWER:
+                servers.start(home)
+
+    def _add_host(self) -> None:
+        servers = self._servers
+        self._hosts.append(added := servers.add_host(via=self._introducer))
+        # The node has not been created yet, because its task has not run.
+        self._watch.watch(added)
+        servers.split(*servers.cut_off)
+
+    async def _replace(self, home: str) -> None:
+        """Lose a host of a healed cluster for good, revoke it, and add another."""
+        servers = self._servers
+        await self._heal()
+        await servers.cut_power(home)
+        self._hosts.remove(home)
+        # Deletions that are under way have rightly counted on the lost host.
+        await servers.settle()
+        self._watch.stored[home].clear()
+        node = format_id(servers.grid.members[home].device.node)
+        await servers.command(self._introducer, partial(revoke, name=node, now=True))
+        self._add_host()
+
+    async def _heal(self) -> None:
+        self._servers.split()
+        for home in self._hosts:
+            if not self._servers.host(home).running:
+                self._servers.start(home)
+        await self._servers.settle()
+
+    async def _check_no_surplus(self, client: SimulatedClient) -> None:
+        """Check the files with unique content. Each host that has written the same content keeps its own copy."""
+        contents = await client.files.catalog.contents()
+        for path in self._client.unique_paths():
+            for version in (await contents.look_up(path)).versions:
+                async for block in block_ids(client.link, version, shape=SHAPE):
+                    if len(holders := self._watch.holders(block)) > self._wanted:
+                        violated(Invariant.NO_SURPLUS, f"block {block.hex()[:8]} of {path} is on {sorted(holders)}")
