@@ -225,8 +225,11 @@ def test_a_laptop_leaves_expiry_to_the_server_whose_rules_may_have_changed(tmp_p
     async def _(store):
         await store.write("k")
         await store.set_rules(LifecycleRule("all", date=DAY))
+        await store.stop("a")
         assert await store.keys_on(1, 2, 3, home="b") == ["k"]
         await store.stop("b")
+        store.start("a")
+        await store.settle()
         assert await store.keys_on(4, 5) == []
 
 
