@@ -192,16 +192,18 @@ def test_a_host_knows_that_its_share_of_inherited_blocks_is_lost_with_it(in_clus
 
 
 @pytest.mark.full
-def test_a_host_whose_store_was_lost_gets_its_share_of_inherited_blocks_back(in_cluster, gate):
+def test_a_host_whose_store_was_lost_gets_its_share_of_inherited_blocks_back(in_cluster, gate, monkeypatch):
     async def story(cluster, servers):
         await cluster.put("n1", "a", size=16_384)
         await lose(cluster, "n1")
         await servers.settle()
+        share = cluster.held_by("n2")
+        monkeypatch.setattr(SharedRepair, "repair", lambda *arguments, **options: asyncio.sleep(0))
         await servers.stop("n2")
         lose_store(servers.host("n2"))
         servers.start("n2")
         await asyncio.sleep(60)
-        assert min(copies(cluster)) == 2
+        assert cluster.held_by("n2") == share
         await check_all_is_well(cluster)
 
     in_cluster(story, hosts=4)
@@ -302,12 +304,12 @@ def test_of_servers_that_each_take_their_own_copy_for_the_surplus_one_at_most_on
 
         await make_surplus(cluster, is_inherited=is_inherited)
         monkeypatch.setattr(Rebalancer, "choose_keepers", rank_self_last)
-        delay_deletions(monkeypatch)
         gate.is_open = True
         await asyncio.sleep(4 * LOOK_SECONDS)
         assert cluster.watch.deleted
         assert min(copies(cluster)) == 2
 
+    delay_deletions(monkeypatch)
     in_cluster(story, hosts=3 + is_inherited, repairs_soon=is_inherited)
 
 
