@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import weakref
 
 import pytest
 
 from capsa.errors import NotFoundError
 from capsa.runtime import concurrently, flat_task_group, shielded
+from tests.memory import without_cycle_collector
 
 
 async def after(turns, outcome):
@@ -54,3 +56,24 @@ async def test_a_shielded_job_outlives_its_waiter_and_its_error_is_not_logged(ca
     await after(2, None)
     assert isinstance(job.exception(), NotFoundError)
     assert not caplog.records
+
+
+@pytest.mark.parametrize("is_in_task", [False, True])
+async def test_the_error_of_a_flat_task_group_is_freed_without_the_cycle_collector(is_in_task):
+    class BrokenError(Exception):
+        pass
+
+    async def fail():
+        raise BrokenError
+
+    with without_cycle_collector():
+        try:
+            async with flat_task_group() as group:
+                if is_in_task:
+                    group.create_task(fail())
+                else:
+                    await fail()
+        except BrokenError as error:
+            raised = weakref.ref(error)
+        await asyncio.sleep(0)
+        assert raised() is None

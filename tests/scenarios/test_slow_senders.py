@@ -30,7 +30,8 @@ def test_senders_that_trickle_do_not_delay_a_fast_one(tmp_path, start_size):
 
     async def seconds_of_put(program, name):
         began = loop_time()
-        await program.put(name, name.encode() + start)
+        async with asyncio.timeout(5):
+            await program.put(name, name.encode() + start)
         return loop_time() - began
 
     async def work(program):

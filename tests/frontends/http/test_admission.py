@@ -112,12 +112,9 @@ def test_an_idle_connection_makes_way_first_and_then_the_transfer_that_has_stall
             await asyncio.sleep(3600)
             idle = connect()
             await asyncio.sleep(2 * IDLE_SECONDS)
-            closed = []
-            for _ in range(4):
-                closed.append([one.closed for one in (idle, older, newer)].count(True))
-                assert [one.closed for one in (idle, older, newer)] == [index < closed[-1] for index in range(3)]
+            for count in range(4):
+                assert [one.closed for one in (idle, older, newer)] == [index < count for index in range(3)]
                 connect(READY.replace(b"readyz", b"work"))
-            assert closed == [0, 1, 2, 3]
 
     run(main())
 

@@ -6,15 +6,15 @@ import asyncio
 from abc import ABC, abstractmethod
 from typing import Final
 
-from capsa.frontends.http.slots import POLL_SECONDS, STALLED_SECONDS, Client, Slots
+from capsa.frontends.http.slots import POLL_SECONDS, Client, Slots
 from capsa.runtime import loop_time
 
 CONNECTIONS_MAX: Final = 256
 """The maximum number of connections that one server serves at once, which protects the node's file descriptors."""
 QUEUED_MAX: Final = 32
 """The maximum number of further connections that wait for their turn."""
-QUEUED_SECONDS: Final = STALLED_SECONDS + 3
-"""How long a connection waits for its turn. By then, a transfer that hung when it arrived can be evicted."""
+QUEUED_SECONDS: Final = 20.0
+"""How long a connection waits for its turn. A busy node needs seconds to find out that new downloads hang."""
 
 
 class Newcomer(Client, ABC):
