@@ -123,9 +123,9 @@ def run_in_foreground(
     node. `again` has the Python interpreter's arguments for restarting the process.
     """
     remembered = merge_settings(given, root)
-    if remembered.store:
-        # With a heap for each thread, the buffers for a bucket would take 90 MB more.
-        share_one_heap()
+    # With a heap for each thread, the buffers for a bucket would take 90 MB more, and each heap would keep several
+    # megabytes of the uploads whose threads have used it.
+    share_one_heap()
     start_logging(remembered)
     NODE_REQUESTS.set(RequestMetrics())
     try:
