@@ -106,6 +106,15 @@ async def make_surplus(cluster, *, is_inherited=False):
     assert 3 in copies(cluster)
 
 
+async def check_often(servers):
+    """Restart the servers, so that audits, checksums and garbage collection are as frequent as the looks."""
+    for home in servers.homes:
+        await servers.stop(home)
+        servers.change_timing(home, confirm=LOOK_SECONDS, collect=LOOK_SECONDS)
+        servers.start(home)
+    await servers.settle()
+
+
 def spy(monkeypatch, kind, name):
     """Return a list that gets the node's name whenever a method of one of its components is called."""
     calls, method = [], getattr(kind, name)
@@ -220,11 +229,7 @@ def test_surplus_copies_go_for_good_and_an_idle_cluster_then_examines_no_block(
     """Repair and deletion alternated without end in https://github.com/seaweedfs/seaweedfs/issues/2783."""
 
     async def story(cluster, servers):
-        for home in servers.homes:
-            await servers.stop(home)
-            servers.change_timing(home, confirm=LOOK_SECONDS, collect=LOOK_SECONDS)
-            servers.start(home)
-        await servers.settle()
+        await check_often(servers)
         await make_surplus(cluster, is_inherited=is_inherited)
         sent.clear()
         gate.is_open = True
@@ -279,6 +284,7 @@ def test_the_whole_files_that_every_computer_has_fetched_from_a_revoked_host_are
 @pytest.mark.full
 def test_passes_that_find_nothing_in_a_busy_cluster_become_ever_rarer(in_cluster, monkeypatch):
     async def story(cluster, servers):
+        await check_often(servers)
         passes = spy(monkeypatch, SurplusRemoval, "_run_pass")
         for number in range(16):
             await cluster.put("n1", f"file {number}")

@@ -139,6 +139,10 @@ class InventorySums(Component):
             await asyncio.sleep(sum(part.blocks + _PART_COST for part in parts) / self._rate)
         self._sums = {owner: groups.packed() for owner, groups in sums.items()}
 
+    def root(self, owner: OwnerId) -> bytes:
+        """Return the hash of this node's checksums for an owner, as `tell` reports it; empty until it is computed."""
+        return b"" if self._sums is None else root_of(self._sums.get(owner) or GroupSums().packed())
+
     async def tell(self, session: Session, message: GetSums, payload: memoryview) -> Answer:
         """Answer a peer's request for the checksums of the blocks that this node holds for an owner."""
         if self._sums is None:

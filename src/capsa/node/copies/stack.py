@@ -95,7 +95,7 @@ class ReplicationStack:
             context, peers, placement, survey, fetcher, self.replicator, self.auditor, self.rebalancer, inheritance
         )
         self.overflow = Overflow(context, peers, sender, self.pause, self.offloader, self.rebalancer)
-        self.surplus = SurplusRemoval(context, peers, survey, fetcher, self.pause, self.rebalancer)
+        self.surplus = SurplusRemoval(context, peers, survey, fetcher, self.sums, self.pause, self.rebalancer)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)

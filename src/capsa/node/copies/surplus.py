@@ -28,6 +28,7 @@ from capsa.errors import CapsaError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.pause import Pause
 from capsa.node.context import Component, NodeContext
+from capsa.node.copies.inventories import InventorySums
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.survey import Survey, iterate_cooperatively
 from capsa.node.peer_stack import PeerStack
@@ -66,6 +67,7 @@ class SurplusRemoval(Component):
         peers: PeerStack,
         survey: Survey,
         fetcher: Fetcher,
+        sums: InventorySums,
         pause: Pause,
         rebalancer: Rebalancer,
     ) -> None:
@@ -74,6 +76,7 @@ class SurplusRemoval(Component):
         self._peers = peers
         self._survey = survey
         self._fetcher = fetcher
+        self._sums = sums
         self._pause = pause
         self._rebalancer = rebalancer
         self._worker = PeriodicWorker(
@@ -128,8 +131,8 @@ class SurplusRemoval(Component):
 
     async def _ask_for_holdings(self) -> dict[NodeId, _Holdings]:
         """Return what this node and the nodes that answer store. They compute their checksums anyway, for audits."""
-        peers, blocks = self._peers, (await self._store.stats()).blocks
-        holdings = {self._config.node: _Holdings(str(blocks).encode(), self._config.zone)}
+        peers = self._peers
+        holdings = {self._config.node: _Holdings(self._sums.root(self._config.owner), self._config.zone)}
 
         async def ask(node: NodeId) -> None:
             known = self._examined[node].checksum if node in self._examined else b""

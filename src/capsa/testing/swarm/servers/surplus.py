@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from functools import partial
 from typing import Final
 
@@ -14,7 +14,8 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.members.revoke import revoke
 from capsa.client.files.blocks import block_ids
 from capsa.core.health.files import Safety
-from capsa.core.ids import format_id
+from capsa.core.ids import BlockId, format_id
+from capsa.runtime import loop_time
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.swarm.servers.deletions import DeletionWatch
 from capsa.testing.swarm.servers.plans import SurplusEvent
@@ -25,10 +26,13 @@ from capsa.testing.world.members import SHAPE, SimulatedClient
 LOOK_SECONDS: Final = 20.0
 """The interval at which the servers look for surplus copies."""
 _REPAIR_AFTER_SECONDS: Final = 15.0
+_AUDIT_SECONDS: Final = 60.0
+"""The interval between audits, and between the updates of the checksums that tell the servers of changes."""
 _OUTAGE_SECONDS: Final = 60.0
 _EVENT_SECONDS: Final = (0.0, 8.0, 20.0, 40.0)
 """The choices for the time between two events."""
-_CLEANING_SECONDS: Final = 150.0
+_CLEANING_SECONDS_MAX: Final = 40 * LOOK_SECONDS
+"""How long surplus copies may last after healing. The servers' longest rest is 24 looks."""
 _POLL_SECONDS: Final = 30.0
 """How long a host may take to ask the holders about the files of the other hosts."""
 
@@ -62,7 +66,9 @@ class SurplusTrial:
         servers = self._servers
         for home in servers.homes:
             self._watch.watch(home)
-            servers.change_timing(home, repair_after=_REPAIR_AFTER_SECONDS, surplus=LOOK_SECONDS)
+            servers.change_timing(
+                home, repair_after=_REPAIR_AFTER_SECONDS, surplus=LOOK_SECONDS, confirm=_AUDIT_SECONDS
+            )
         await servers.require_quorum()
         for home in servers.homes:
             await self._client.write(home)
@@ -73,10 +79,9 @@ class SurplusTrial:
                 self._done[event] += 1
                 await asyncio.sleep(self._rng.choice(_EVENT_SECONDS))
         await self._heal()
-        await asyncio.sleep(_CLEANING_SECONDS)
         await servers.catch_up()
         home = self._rng.choice(self._hosts)
-        await servers.grid.run(home, self._check_no_surplus)
+        await self._wait_for_deletions(await servers.grid.run(home, self._find_unique_blocks))
         await self._client.check_files(home)
         for home in self._hosts:
             await servers.command(home, check_green)
@@ -128,11 +133,18 @@ class SurplusTrial:
                 self._servers.start(home)
         await self._servers.settle()
 
-    async def _check_no_surplus(self, client: SimulatedClient) -> None:
-        """Check the files with unique content. Each host that has written the same content keeps its own copy."""
-        contents = await client.files.catalog.contents()
+    async def _find_unique_blocks(self, client: SimulatedClient) -> set[BlockId]:
+        """Return the blocks of the files with unique content. Each writer of the same content keeps its own copy."""
+        contents, blocks = await client.files.catalog.contents(), set[BlockId]()
         for path in self._client.unique_paths():
             for version in (await contents.look_up(path)).versions:
-                async for block in block_ids(client.link, version, shape=SHAPE):
-                    if len(holders := self._watch.holders(block)) > self._wanted:
-                        violated(Invariant.NO_SURPLUS, f"block {block.hex()[:8]} of {path} is on {sorted(holders)}")
+                blocks.update([block async for block in block_ids(client.link, version, shape=SHAPE)])
+        return blocks
+
+    async def _wait_for_deletions(self, blocks: Set[BlockId]) -> None:
+        give_up_at = loop_time() + _CLEANING_SECONDS_MAX
+        for block in sorted(blocks):
+            while len(holders := self._watch.holders(block)) > self._wanted:
+                if loop_time() > give_up_at:
+                    violated(Invariant.NO_SURPLUS, f"block {block.hex()[:8]} is on {sorted(holders)}")
+                await asyncio.sleep(LOOK_SECONDS)
