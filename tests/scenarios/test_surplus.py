@@ -16,6 +16,7 @@ from capsa.core.ids import format_id
 from capsa.core.members.features import Role
 from capsa.core.messages import Have, HaveWhole, Held, HeldWhole
 from capsa.node.blocks.sender import BlockSender
+from capsa.node.copies.audit import Auditor
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.shared_repair import SharedRepair
 from capsa.node.copies.surplus import SurplusRemoval
@@ -290,6 +291,26 @@ def test_passes_that_find_nothing_in_a_busy_cluster_become_ever_rarer(in_cluster
             await cluster.put("n1", f"file {number}")
             await asyncio.sleep(LOOK_SECONDS)
         assert 2 <= passes.count("n1") <= 4
+
+    in_cluster(story)
+
+
+@pytest.mark.full
+def test_a_server_is_not_blamed_for_copies_that_it_has_given_up_during_an_audit(in_cluster, gate, monkeypatch):
+    async def story(cluster, servers):
+        async def prove_late(auditor, *arguments, prove=Auditor._prove):
+            await deletions_are_over.wait()
+            return await prove(auditor, *arguments)
+
+        await make_surplus(cluster)
+        deletions_are_over = asyncio.Event()
+        monkeypatch.setattr(Auditor, "_prove", prove_late)
+        await check_often(servers)
+        gate.is_open = True
+        await asyncio.sleep(2 * LOOK_SECONDS)
+        assert copies(cluster) == {2}
+        deletions_are_over.set()
+        await check_all_is_well(cluster)
 
     in_cluster(story)
 

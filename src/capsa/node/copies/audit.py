@@ -456,17 +456,22 @@ class Auditor(Component):
             here = set(ids) - set(await self._storage.store.missing(ids))
             with self._copies.asking() as asking:
                 held = bits_of(asked[place] for place in await self._survey.held_by(node, ids, here))
+                lost_bits = await self._still_recorded(node, part, known.held & ~held)
                 if held != known.held and self._peers.members.is_inherited(part):
                     await self._inheritance.recount(part)
                 if held != known.held or not known.confirmed:
                     await self._record_answer(part, node, HeldBlocks(known.held, held, asking), asking)
-            if held != known.held and known.confirmed:
-                unreleased = await self._unreleased(node, part, known.held & ~held)
+            if lost_bits and known.confirmed:
+                unreleased = await self._unreleased(node, part, lost_bits)
                 lacking = [part.blocks[index] for index in indexes_of(unreleased)]
                 blamed = await self._blamed(node, part, {item.claim for _, _, item in lacking})
                 lost |= {block for block, _, _ in lacking}
                 missing |= {block for block, _, item in lacking if item.claim in blamed}
         return len(lost), len(missing)
+
+    async def _still_recorded(self, node: NodeId, part: ClaimPart, lacking: int) -> int:
+        """Filter a bitmask of the blocks that a node lacks down to those that it has not given up during the audit."""
+        return lacking and lacking & (await self._on_disk(self._copies.held, part.digest)).get(node, 0)
 
     async def _blamed(self, node: NodeId, part: ClaimPart, claims: set[ClaimId]) -> set[ClaimId]:
         """Return the claims whose missing blocks count against a holder's reputation.
@@ -495,6 +500,9 @@ class Auditor(Component):
                 block = elsewhere[self._random_below(len(elsewhere))]
                 with self._copies.asking() as asking:
                     if await self._survey.sends(node, block):
+                        return 0
+                    places = bits_of(index for index, listed in enumerate(part.ids) if listed == block)
+                    if not await self._still_recorded(node, part, places):
                         return 0
                     await self._damage.record_missing({node: {block}}, asking)
                 return int(known.confirmed > 0 and not self._peers.members.has_inherited(node, part))
