@@ -33,13 +33,13 @@ _EVENT_SECONDS: Final = (0.0, 8.0, 20.0, 40.0)
 """The choices for the time between two events."""
 _CLEANING_SECONDS_MAX: Final = 40 * LOOK_SECONDS
 """How long surplus copies may last after healing. The servers' longest rest is 24 looks."""
-_POLL_SECONDS: Final = 30.0
-"""How long a host may take to ask the holders about the files of the other hosts."""
+_WAIT_SECONDS: Final = 120.0
+"""How long `wait` may take, for a poll of the holders and for a throttled repair over a slow connection."""
 
 
 async def check_green(connection: CommandContext) -> None:
     """Raise a `ViolationError` unless the health status is green, and `wait` has nothing to wait for."""
-    if lacking := await wait_for_copies(connection, [], _POLL_SECONDS):
+    if lacking := await wait_for_copies(connection, [], _WAIT_SECONDS):
         violated(Invariant.GREEN_IN_THE_END, f"`wait` waits for {lacking} files")
     assessment = await assess(connection, None)
     if assessment.health_status.safety is not Safety.SAFE:
@@ -82,9 +82,9 @@ class SurplusTrial:
         await servers.catch_up()
         home = self._rng.choice(self._hosts)
         await self._wait_for_deletions(await servers.grid.run(home, self._find_unique_blocks))
+        for host in self._hosts:
+            await servers.command(host, check_green)
         await self._client.check_files(home)
-        for home in self._hosts:
-            await servers.command(home, check_green)
         self._done["surplus copy deleted"] += self._watch.deleted.total()
 
     async def _let_happen(self, event: SurplusEvent) -> None:
