@@ -32,6 +32,9 @@ class SetClocks:
     async def ask(self) -> None:
         """They have been asked."""
 
+    def has_other_servers(self) -> bool:
+        return False
+
     def allowance(self, now: float) -> Allowance:
         """The next that is listed; the last one for ever."""
         return self.allowances.pop(0) if len(self.allowances) > 1 else self.allowances[0]

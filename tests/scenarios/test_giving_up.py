@@ -12,7 +12,7 @@ from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, LostConnectionError, NoSpaceError
-from capsa.node.store.collector import ActivePuts
+from capsa.node.store.active_puts import ActivePuts
 from capsa.testing.world.members import Grid, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
@@ -191,8 +191,8 @@ def test_a_clock_that_jumps_gives_up_no_put_that_a_command_works_on() -> None:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_a_put_uploads_deduplicated_blocks_again_if_they_are_deleted_while_it_runs(seed, monkeypatch):
-    # Emptying the bin waits for running puts. The put must also cope by itself, since blocks can vanish in other ways.
-    monkeypatch.setattr(ActivePuts, "wait_for_running", AsyncMock())
+    # Emptying the bin spares such blocks. The put must also cope by itself, since blocks can vanish in other ways.
+    monkeypatch.setattr(ActivePuts, "reused_blocks", AsyncMock(return_value=set()))
 
     async def main(world: World) -> None:
         grid = Grid(world, ["ann"], copies=0)

@@ -571,6 +571,8 @@ class KeptSize(Message, frozen=True, array_like=True):
 
     code = 52
     size: Annotated[int, Meta(ge=0, le=2**50)]
+    room: Annotated[int, Meta(ge=0, le=2**60)] | None = None
+    """For how many more bytes the node's disk has space. Only its owner's other computers are told."""
 
 
 class GetOldHeads(Request["OldHeads"], frozen=True, array_like=True):

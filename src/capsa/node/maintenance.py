@@ -15,8 +15,9 @@ from capsa.errors import CapsaError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
+from capsa.node.store.active_puts import ActivePuts
 from capsa.node.store.block_repair import BlockRepairer
-from capsa.node.store.collector import ActivePuts, Collector
+from capsa.node.store.collector import Collector
 from capsa.node.store.former_members import FormerMemberClaims
 from capsa.node.store.outages import follow_outages
 from capsa.node.store.owner_limits import Balances, OwnerLimits
@@ -95,7 +96,7 @@ class Maintenance(Component):
         if (is_daily or self._storage.released.is_set()) and await self._may_collect():
             self._storage.released.clear()
             is_collected = await self.collector.collect(discarding=is_daily)
-            if is_daily:
+            if await self.collector.delete_own_removed() or is_daily:
                 await self.collector.compact_all()
             if is_daily and is_collected:
                 await self._save_value(_MAINTAINED, done := replace(done, collected=now))

@@ -61,6 +61,8 @@ class Timing(Struct, frozen=True):
     """The interval between garbage collections."""
     bin: float = BIN_SECONDS
     """How long unclaimed blocks stay in the bin before they are deleted."""
+    own_bin: float | None = None
+    """How long the owner's own blocks stay in the bin, if `bin_days` is 0; otherwise None."""
     former: float = KEPT_SECONDS
     """How long the claims of an owner who is no longer a member are kept."""
     scrub: float = PERIOD_SECONDS
@@ -82,6 +84,10 @@ class Timing(Struct, frozen=True):
     def hung_disk(self) -> float:
         """Return how long a disk may complete nothing before it counts as hung, which is before requests time out."""
         return self.ask / 2
+
+    def bin_for(self, *, is_own: bool) -> float:
+        """Return how long the blocks of this node's owner, or those of another owner, stay in the bin."""
+        return self.own_bin if is_own and self.own_bin is not None else self.bin
 
     @property
     def bin_days(self) -> int:

@@ -525,9 +525,13 @@ class SegmentStore:
     async def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         return await self._confirmed(partial(self._reading.index.claimed, blocks))
 
-    async def retained(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Return the given blocks that are stored and within the retention period of a claim, released or not."""
-        return await self._confirmed(partial(self._reading.index.coverage.retained, blocks, self._clock.now()))
+    async def retained(self, blocks: Sequence[BlockId], *, at: float | None = None) -> list[BlockId]:
+        """Return the given blocks that are stored and within the retention period of a claim, released or not.
+
+        `at` is the Unix time to judge by, instead of the present.
+        """
+        time = self._clock.now() if at is None else at
+        return await self._confirmed(partial(self._reading.index.coverage.retained, blocks, time))
 
     async def parts(self, owner: OwnerId | None = None) -> list[bytes]:
         return await self._read(self._reading.index.parts, owner)
@@ -604,6 +608,17 @@ class SegmentStore:
 
     async def binned(self, before: float, *, retained: bool = True, limit: int = COLLECTED_MAX) -> list[BlockId]:
         return await self._read(self._reading.index.binned, before, retained=retained, limit=limit)
+
+    async def removed_by(
+        self, owner: OwnerId, now: float, *, binned_before: float | None, retention_time: float
+    ) -> list[BlockId]:
+        """Return a batch of the unclaimed blocks that only one owner has claimed; see `Queries.removed_by`."""
+        find = partial(self._reading.index.removed_by, binned_before=binned_before, retention_time=retention_time)
+        return await self._read(find, owner, now, limit=COLLECTED_MAX)
+
+    async def size_retained_between(self, earlier: float, now: float) -> int:
+        """Return the bytes of the unclaimed blocks whose retention ends between two Unix times."""
+        return await self._read(self._reading.index.size_retained_between, earlier, now)
 
     async def binned_since(self, blocks: Sequence[BlockId]) -> dict[BlockId, int]:
         return dict(await self._read(self._reading.index.in_bin, blocks))

@@ -79,14 +79,18 @@ class Scene:
             stage.config,
             guests=self.store,
             store=self.store,
-            segments=SimpleNamespace(settle_pending=lambda: asyncio.sleep(0), unreadable_segments=[]),
+            segments=SimpleNamespace(
+                settle_pending=lambda: asyncio.sleep(0),
+                size_retained_between=lambda earlier, now: asyncio.sleep(0, 0),
+                unreadable_segments=[],
+            ),
             released=asyncio.Event(),
             state=stage.state,
             workers=stage.workers,
             clock=stage.clock,
         )
         peers = SimpleNamespace(members=stage.members, clocks=clocks, duplicates=stage.duplicates)
-        active = SimpleNamespace(give_up_idle=self.give_up_idle, wait_for_running=lambda: asyncio.sleep(0))
+        active = SimpleNamespace(give_up_idle=self.give_up_idle, reused_blocks=lambda: asyncio.sleep(0, set()))
         return Collector(context, peers, active, SimpleNamespace(look=self.look_for_former_members))
 
 

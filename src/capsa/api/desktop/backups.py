@@ -147,7 +147,7 @@ async def list_origins(connection: CommandContext) -> tuple[BackupOrigin, ...]:
 
 def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
     settings, histories = read_settings(root), read_records(root).folders
-    days = settings.bin_days or BIN_DAYS
+    days = BIN_DAYS if settings.bin_days is None else settings.bin_days
 
     def describe(job: BackupSettings) -> LocalBackup:
         history = history_of(job, histories, now)
@@ -186,6 +186,8 @@ def _describe_keeping(rules: KeepRules | None, bin_days: int) -> str:
     if not rules or rules == KEEP_EVERYTHING:
         return "Deleted files stay in the backup permanently."
     kept = describe_rules(rules).replace("snapshots", "backups")
+    if not bin_days:
+        return f"Deleted files stay only in earlier backups. capsa keeps {kept}."
     return f"Deleted files stay for at least {bin_days} days, and longer in earlier backups. capsa keeps {kept}."
 
 

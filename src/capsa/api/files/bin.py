@@ -116,6 +116,8 @@ class EmptiedBin(Struct, frozen=True):
     """The effect on your removed versions that were restorable; None if the keys are locked or counting timed out."""
     members: tuple[str, ...] = ()
     """The names of the other members who can no longer restore their removed files from this computer."""
+    retained: int = 0
+    """The bytes that stay because the end of their retention is not confirmed yet."""
 
 
 async def empty_bin(
@@ -145,7 +147,16 @@ async def empty_bin(
     if preview:
         return EmptiedBin(loss=loss, members=tuple(members))
     done = await connection.link.ask(EmptyBin())
-    emptied = EmptiedBin(done.blocks, done.size_bytes, done.unfinished, done.freed, done.left, loss, tuple(members))
+    emptied = EmptiedBin(
+        blocks=done.blocks,
+        bytes=done.size_bytes,
+        unfinished=done.unfinished,
+        freed=done.freed,
+        left=done.left,
+        loss=loss,
+        members=tuple(members),
+        retained=done.retained,
+    )
     on_emptied(emptied)
     await _check_shared_caps(connection, unlock)
     return emptied

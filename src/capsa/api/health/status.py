@@ -185,7 +185,7 @@ class Status(Struct, frozen=True):
     drilled: datetime | None = None
     """The time of the last successful drill (test restore); None if there was none."""
     bin_days: int | None = None
-    """For how many days this computer keeps removed files of all owners."""
+    """For how many days this computer keeps your removed files."""
     shortest_bin_days: int | None = None
     """The shortest time, in days, for which any other computer with your copies keeps removed files."""
     router: Router | None = None
@@ -222,6 +222,10 @@ class StatusReport(Struct, frozen=True):
     """The messages of the health status, worst first, each with its own advice."""
     is_standalone: bool = False
     """Whether this computer is used without a network, so that peers and addresses do not matter."""
+    holders_without_bin: tuple[str, ...] = ()
+    """The names of your other computers that hold this computer's files, and whose `bin_days` is 0."""
+    shortest_bin_days: int = 0
+    """The shortest bin period among the remaining holders; 0 if there are none."""
 
 
 async def read_status(connection: CommandContext) -> Status:
@@ -234,8 +238,16 @@ async def read_report(connection: CommandContext) -> StatusReport:
     found = await assess(connection)
     status = await _ask_status(connection, found)
     care = await ask_maintenance(connection.link)
+    reply = found.facts.status
     return StatusReport(
-        status, found.keys, care, found.facts.status.away, found.health_status.notices, await is_standalone(connection)
+        status,
+        found.keys,
+        care,
+        reply.away,
+        found.health_status.notices,
+        await is_standalone(connection),
+        holders_without_bin=tuple(one.called for one in reply.holders_without_bin),
+        shortest_bin_days=reply.shortest_bin,
     )
 
 
@@ -287,8 +299,8 @@ def status_of(assessment: Assessment, home: DataDirectory, now: float, version: 
         advice=health_status.advice,
         backups=known_backups(home.root).folders,
         drilled=assessment.drilled,
-        bin_days=reply.bin_days or None,
-        shortest_bin_days=reply.shortest_bin or None,
+        bin_days=(reply.bin_days or None) if reply.has_own_bin else 0,
+        shortest_bin_days=0 if reply.holders_without_bin else reply.shortest_bin or None,
         s3=s3,
         dav=dav,
         targets=assessment.targets,

@@ -20,7 +20,7 @@ from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.bucket import objects
 from capsa.core.bucket.budget import Budget
-from capsa.core.control.claims import BIN_DAYS
+from capsa.core.control.claims import BIN_DAYS, OWN_BIN_SECONDS
 from capsa.core.keys import Label
 from capsa.core.pause import PauseRules
 from capsa.core.quorum.requirement import Consistency
@@ -123,7 +123,8 @@ def make_node(
         packs=settings.packs != "no",
         pause_rules=PauseRules().changed(settings.pause_on_metered, settings.pause_on_battery),
         timing=Timing(
-            bin=(settings.bin_days or BIN_DAYS) * 86400.0,
+            bin=(BIN_DAYS if settings.bin_days is None else max(1, settings.bin_days)) * 86400.0,
+            own_bin=OWN_BIN_SECONDS if settings.bin_days == 0 else None,
             scrub=float(settings.scrub or PERIOD_SECONDS),
             repair_after=float(settings.repair_after or REPAIR_AFTER_SECONDS),
         ),

@@ -77,7 +77,7 @@ _RELAY_MAX: Final = 1000
 _REPAIR_SECONDS: Final = (1, 3650 * 86400)
 SHUTDOWN_SECONDS: Final = 15
 _SHUTDOWN_SECONDS_MAX: Final = 3600
-_BIN_DAYS: Final = (1, 3650)
+_DAYS_MAX: Final = 3650
 _LOG_SIZES: Final = (10_000, 10**9)
 _LOG_FILES: Final = (2, 100)
 _COMMAND_SETTINGS: Final = ("on_problem", "before", "after", "stdin_from")
@@ -377,10 +377,11 @@ class HomeSettings(Struct, frozen=True):
     at about 300 bytes per file. Default: `"200MB"`.
     """
     bin_days: int | None = None
-    """For how many days this computer keeps the removed files of all members, from 1 to 3,650.
+    """For how many days this computer keeps the removed files of all members, up to 3,650.
 
     Members can [restore their files](../guides/recover.md#after-ransomware) from this computer during that time.
-    Removed files count against `capacity` and `owner_limit`. Default: 30.
+    Removed files count against `capacity` and `owner_limit`. With 0, your own removed files are deleted from this
+    computer within an hour, and those of other members after one day. Default: 30.
     """
     target_days: int | None = None
     """After how many days without an update a [target](../guides/targets.md) is reported as overdue, from 1 to 3,650.
@@ -756,8 +757,8 @@ class _Setting(Struct, frozen=True):
             "repair_share": lambda: self._within(self._number(parse_percent, "a percentage"), 1, 100, "1 to 100 %"),
             "offload_when_full": self._switch,
             "owner_limit": self._owner_limit,
-            "bin_days": lambda: self._count(*_BIN_DAYS),
-            "target_days": lambda: self._count(*_BIN_DAYS),
+            "bin_days": lambda: self._count(0, _DAYS_MAX),
+            "target_days": lambda: self._count(1, _DAYS_MAX),
             "packs": self._packs,
             "consistency": lambda: self._expect(value in tuple(Consistency), "is not auto, quorum or eventual"),
             "relay": lambda: self._count(0, _RELAY_MAX),

@@ -19,7 +19,7 @@ from capsa.api.members.standalone import note_invite
 from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment_if, peer_of
 from capsa.core.control.adjustments import DialContacts
 from capsa.core.control.status import Balance as AskBalance
-from capsa.core.control.status import ContactLine, Contacts
+from capsa.core.control.status import BalanceReply, ContactLine, Contacts
 from capsa.core.ids import format_id
 from capsa.core.keys import Ed25519Key
 from capsa.core.members import statements
@@ -52,7 +52,11 @@ async def ask_peers(connection: CommandContext) -> list[Peer]:
 
 async def ask_balance(connection: CommandContext) -> Balance:
     """Return how much this computer stores for each other member and the reverse, largest exchanges first."""
-    reply = await connection.link.ask(AskBalance())
+    return balance_of(await connection.link.ask(AskBalance()))
+
+
+def balance_of(reply: BalanceReply) -> Balance:
+    """Convert the node's reply to the result of `ask_balance`."""
     lines, own = reply.owners, reply.own
     return Balance(
         sum(line.kept_for for line in lines),

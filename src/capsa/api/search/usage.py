@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capsa.api.copies.compaction import estimate_compactable
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_maintenance, ask_status
-from capsa.api.members.network import ask_balance
+from capsa.api.members.network import balance_of
 from capsa.api.targets.listing import ask_targets
 from capsa.client.batches import abatched
 from capsa.client.files.blocks import unless_unreadable
@@ -20,12 +20,15 @@ from capsa.client.needs.walk import NeededData
 from capsa.client.search.index import NameIndex
 from capsa.core.catalog.scan import PathRange
 from capsa.core.control.claims import DescribeBin
+from capsa.core.control.status import Balance as AskBalance
+from capsa.core.control.status import BalanceReply
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
 from capsa.core.hash_set import HashSet
 from capsa.core.messages import LIST_MAX
 from capsa.core.search.lines import ID_PART
 from capsa.core.search.usage import FolderUsage, Usage
+from capsa.core.store.free_space import room_for_files
 from capsa.core.text.times import moment
 from capsa.errors import UsageError
 from capsa.runtime import Lane
@@ -50,6 +53,19 @@ class UsedFolder(Struct, frozen=True):
     @classmethod
     def of(cls, key: str, found: FolderUsage) -> UsedFolder:
         return cls(key, found.files, found.versions, found.size, found.older, found.snapshots)
+
+
+class ClusterRoom(Struct, frozen=True):
+    """How much more the owner's servers can store together."""
+
+    size: int
+    """The bytes of new files that fit, with all their copies."""
+    copies: int
+    """The number of servers that store each new file."""
+    servers: int
+    """The number of servers whose space is counted."""
+    unmeasured: tuple[str, ...]
+    """The names of the servers whose space is unknown, for example because they did not answer."""
 
 
 class DiskUsage(Struct, frozen=True):
@@ -85,6 +101,8 @@ class DiskUsage(Struct, frozen=True):
     """The bytes that `compact` would free in each copy. It is computed only without a prefix."""
     targets: dict[str, int] = {}
     """The bytes that this computer has on each target, by its name, whatever the prefix."""
+    room: ClusterRoom | None = None
+    """How much more the cluster can store; None for a prefix, and on a computer that is no server in a cluster."""
 
 
 async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) -> DiskUsage:
@@ -117,7 +135,7 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
         usage.elsewhere.size,
         status.repair_size,
         care.binned_size,
-        bin_days=status.shortest_bin or None,
+        bin_days=0 if status.holders_without_bin else status.shortest_bin or None,
         targets={line.name: line.size for line in await ask_targets(connection)},
     )
     shares = (await connection.link.ask(DescribeBin())).owners
@@ -129,12 +147,23 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
             found = replace(found, compactable=await estimate_compactable(connection))
     if selection.path:
         return found
-    balance = await ask_balance(connection)
+    reply = await connection.link.ask(AskBalance())
+    balance, found = balance_of(reply), replace(found, room=_room_of(reply, contents.copies))
     elsewhere, estimated = balance.kept_by + balance.own_computers, any(one.estimated for one in balance.owners)
     # No holder has reported its usage, and only other computers have the receipts, so keep the estimate.
     if estimated and not elsewhere:
         return replace(found, here=balance.here)
     return replace(found, here=balance.here, elsewhere=elsewhere, kept_by=balance.kept_by, estimated=estimated)
+
+
+def _room_of(reply: BalanceReply, remote_copies: int) -> ClusterRoom | None:
+    if not (servers := len(reply.rooms) + len(reply.unmeasured)):
+        return None
+    copies = min(1 + remote_copies, servers)
+    unmeasured = tuple(sorted(one.called for one in reply.unmeasured))
+    # While servers are away, writes go on with fewer copies.
+    size = room_for_files(reply.rooms, min(copies, len(reply.rooms))) if reply.rooms else 0
+    return ClusterRoom(size, copies, len(reply.rooms), unmeasured)
 
 
 async def _add_imported(connection: CommandContext, usage: Usage, selection: Selection) -> None:

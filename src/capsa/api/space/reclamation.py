@@ -194,12 +194,15 @@ async def _remove_from_catalog(connection: CommandContext, plan: Reclamation, ve
         going -= {(one.key, one.digest) async for one, _ in needed.pages.versions(ranges)}
         views = await needed.contents.look_up_all(sorted({path for path, _ in going}))
         listed = [one for view in views.values() for one in view.versions if (one.key, one.digest) in going]
-        if plan.use is Use.OLDER:
-            earlier = EarlierVersions(connection.files().recorder, StateFiles(connection.home.root), needed)
-            await earlier.remove(sorted(listed, key=lambda one: one.key), by_rules=True)
-        elif plan.use is Use.EXCLUDED:
+        if plan.use is Use.EXCLUDED:
             paths, ids = sorted({one.key for one in listed}), {version_id(one) for one in versions}
             await _remove_excluded(connection, plan.path, paths, ids)
+            return
+        if plan.use is Use.DELETED:
+            listed = [one for one in listed if views[one.key].current is None]
+        notes = StateFiles(connection.home.root)
+        earlier = EarlierVersions(connection.files().recorder, notes, needed, of_programs=True)
+        await earlier.remove(sorted(listed, key=lambda one: one.key), by_rules=plan.use is Use.OLDER)
 
 
 async def _remove_excluded(connection: CommandContext, folder: str, paths: Sequence[str], ids: Container[str]) -> None:

@@ -63,10 +63,15 @@ def _is_disk_tight(connection: CommandContext) -> bool:
 async def _find_uses(connection: CommandContext) -> list[SpaceUse]:
     """Return all that takes space, except for the bins of targets."""
     balance = await ask_balance(connection)
-    shares = (await connection.link.ask(DescribeBin())).owners
-    binned = sum(share.size for share in shares)
+    contents = await connection.link.ask(DescribeBin())
+    shares, retained = contents.owners, contents.retained
+    binned = max(0, sum(share.size for share in shares) - retained)
     here = max(0, balance.here - sum(share.size for share in shares if share.owner == connection.home.owner))
-    uses = [SpaceUse(Use.BIN, binned, local_size=binned), *_uses_of_members(balance)]
+    uses = [
+        SpaceUse(Use.BIN, binned, local_size=binned),
+        SpaceUse(Use.ENDED_RETENTION, retained, local_size=retained),
+        *_uses_of_members(balance),
+    ]
     with unless_unreadable():
         can_drop = bool(await find_other_places(connection))
         for folder in (await SpaceSurvey.take(connection)).folders.values():

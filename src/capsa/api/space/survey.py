@@ -28,8 +28,10 @@ from capsa.client.scan.evaluator import Evaluator, Inclusion
 from capsa.client.scan.walk import find_tag, open_folder
 from capsa.client.snapshots.earlier_versions import superseded
 from capsa.client.snapshots.series import newest_first
+from capsa.core.catalog.conflicts import conflicting_versions
 from capsa.core.catalog.disk_names import full_path
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import NO_LABELS, labels_of
 from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView
@@ -197,7 +199,7 @@ class SpaceSurvey:
                 continue
             folder = self._folder_of(view.path)
             folder.note_if_ignore_file(view.versions[0])
-            if len(view.versions) == 1 and (folder.source is None or view.path in backed_up):
+            if len(view.versions) == 1 and view.current and (folder.source is None or view.path in backed_up):
                 self._count(folder, Use.CURRENT, view.versions[0])
             else:
                 self._note_history(view)
@@ -231,7 +233,7 @@ class SpaceSurvey:
             folder = self._folder_of(path)
             for version, use in self._classify_versions(folder, history):
                 found[use].append((folder, version, history.snapshots[version.digest]))
-        for use in (Use.CURRENT, Use.PINNED, Use.PROTECTED, Use.OLDER, Use.DELETED, Use.EXCLUDED):
+        for use in (Use.CURRENT, Use.PINNED, Use.PROTECTED, Use.CONCURRENT, Use.OLDER, Use.DELETED, Use.EXCLUDED):
             for folder, version, snapshots in found[use]:
                 group = self._count(folder, use, version)
                 if use is not Use.CURRENT:
@@ -244,16 +246,38 @@ class SpaceSurvey:
         if versions and (use := self._classify_path(folder, history)):
             yield from ((version, use) for version in versions)
             return
-        removable = superseded(view, {one.dot for one in view.versions if one.dot.device in self._own}, self._now)
+        staying = self._find_staying(view)
+        use = Use.DELETED if view.hidden else Use.OLDER
         # Beside a current version from another computer, this computer's version may be one side of a conflict.
-        is_own = bool(view.current and view.current.dot.device in self._own)
+        is_own = bool(view.versions and view.versions[0].dot.device in self._own)
+        listed = {one.digest for one in view.versions}
         for version in versions:
-            if version.digest == view.versions[0].digest:
+            if view.current and version.digest == view.current.digest:
                 yield version, Use.CURRENT
-            elif not is_own or (version in view.versions and version not in removable):
+            elif version.digest in staying:
+                yield version, staying[version.digest]
+            elif version.digest not in listed and not is_own:
                 yield version, Use.PROTECTED
             else:
-                yield version, self._unless_protected(Use.OLDER, folder, history.snapshots[version.digest])
+                yield version, self._unless_protected(use, folder, history.snapshots[version.digest])
+
+    def _find_staying(self, view: PathView) -> dict[bytes, Use]:
+        """Return why earlier versions in a path's history must stay, whatever the snapshots have, by their digests.
+
+        A version that a command has stored may be removed only by its own computer, and only if that computer has also
+        stored the newest version. Programs use all hosts alike, so their versions stay only if they are in conflict.
+        """
+        if not view.versions:
+            return {}
+        is_own = view.versions[0].dot.device in self._own
+        conflicting = {one.dot for one in conflicting_versions(view)}
+        unprotected = superseded(view, {one.dot for one in view.versions}, self._now, of_programs=True)
+        staying = dict[bytes, Use]()
+        for one in unprotected:
+            is_of_program = view.hidden is not None or labels_of(one) is not NO_LABELS
+            if one.dot in conflicting or not (is_of_program or (is_own and one.dot.device in self._own)):
+                staying[one.digest] = Use.CONCURRENT
+        return staying | {one.digest: Use.PROTECTED for one in set(view.versions).difference(unprotected)}
 
     def _classify_path(self, folder: SurveyedFolder, history: _History) -> Use | None:
         """Return why all versions of a path are kept; None if the path has a current file that is not excluded."""

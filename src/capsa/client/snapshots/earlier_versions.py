@@ -9,7 +9,7 @@ snapshot that the keep rules forget. That version stays in the catalog until a n
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from typing import Final
 
@@ -24,13 +24,15 @@ from capsa.client.needs.walk import NeededData
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
-from capsa.core.catalog.moves import is_shared
+from capsa.core.catalog.removals import shared_roots
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 from capsa.core.snapshots.selector import shows
 
 _NOTE: Final = "postponed versions"
+_COMPARED_MAX: Final = 32
+"""With how many of the versions that follow it an old version's copies are compared, besides the newest version."""
 
 
 async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededData) -> list[VersionEntry]:
@@ -50,25 +52,32 @@ async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededDat
     return [found[name] for name in sorted(found)]
 
 
-def superseded(view: PathView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
+def superseded(view: PathView, dots: Collection[Dot], now: float, *, of_programs: bool = False) -> list[VersionEntry]:
     """Return the old versions of a path that have one of the given dots (unique ids) and may be removed.
 
-    The current version stays, as do versions that are retained, shared or written through S3.
+    The current version stays, as do versions that are retained or shared. Versions that programs have written through
+    S3 or WebDAV, or have hidden with a delete marker, are included only if the owner asks for that with `of_programs`.
     """
     # Compaction may have given a version a new dot without rewriting the snapshot. Its id is unchanged.
     moved = {one.id for one in view.removed if one.dot in dots}
     # After a fork, two versions may share a dot. They both stay, because removing one would remove the other.
     uses = Counter(one.dot for one in view.versions)
-    shown = (one for one in view.versions[1:] if (one.dot in dots or one.id in moved) and uses[one.dot] == 1)
+    old = view.versions if of_programs and view.hidden else view.versions[1:]
+    shown = (one for one in old if (one.dot in dots or one.id in moved) and uses[one.dot] == 1)
+    shared = shared_roots(view.removals)
     return [
-        one for one in shown if one.retain_until <= now and labels_of(one) is NO_LABELS and not is_shared(view, one)
+        one
+        for one in shown
+        if one.retain_until <= now and one.root not in shared and (of_programs or labels_of(one) is NO_LABELS)
     ]
 
 
 class EarlierVersions:
     """Removes old file versions that no remaining snapshot contains. The caller holds the lock on snapshots."""
 
-    def __init__(self, recorder: Recorder, notes: Notes, staying: NeededData) -> None:
+    def __init__(self, recorder: Recorder, notes: Notes, staying: NeededData, *, of_programs: bool = False) -> None:
+        """Prepare to remove versions. `of_programs` is as in `superseded`."""
+        self._superseded = partial(superseded, of_programs=of_programs)
         self._recorder = recorder
         self._notes = notes
         self._staying = staying
@@ -97,27 +106,33 @@ class EarlierVersions:
         now, postponed = self._recorder.clock.now(), list[bytes]()
         for some in batched(versions, VERSIONS_MAX):
             dots, views = {one.dot for one in some}, await self._staying.contents.look_up_all(one.key for one in some)
-            going = [one for view in views.values() for one in superseded(view, dots, now)]
+            by_path = {path: self._superseded(view, dots, now) for path, view in views.items()}
+            going = [one for of_path in by_path.values() for one in of_path]
             free = (await self._gate.check(going)).free
             if by_rules:
-                free -= await find_irreplaceable(
-                    self._recorder.link, [_with_newer(views[one.key], one) for one in going]
-                )
+                compared = [claims for path, old in by_path.items() for claims in _with_newer(views[path], old)]
+                free -= await find_irreplaceable(self._recorder.link, compared)
             await self._recorder.transact(
-                partial(_remove, versions=[one for one in going if one.claim in free], now=now)
+                partial(self._remove, versions=[one for one in going if one.claim in free], now=now)
             )
             postponed += [one.id for one in going if one.claim not in free]
         return postponed
 
+    async def _remove(self, transaction: CatalogTransaction, *, versions: Sequence[VersionEntry], now: float) -> None:
+        dots = {version.dot for version in versions}
+        views = await transaction.before.look_up_all(version.key for version in versions)
+        for view in views.values():
+            going = self._superseded(view, dots, min(now, transaction.retention_time))
+            # Delete markers go only with the last version, because a version that stays would reappear.
+            markers = view.markers if going and len(going) == len(view.versions) else ()
+            transaction.remove(view.path, [*going, *markers])
+        await transaction.publish()
 
-def _with_newer(view: PathView, version: VersionEntry) -> list[ClaimId]:
-    """Return the claim ids of an old file version and then of all newer versions, to compare their replication."""
-    return [one.claim for one in view.versions[view.versions.index(version) :: -1]]
 
-
-async def _remove(transaction: CatalogTransaction, *, versions: Sequence[VersionEntry], now: float) -> None:
-    dots = {version.dot for version in versions}
-    views = await transaction.before.look_up_all(version.key for version in versions)
-    for view in views.values():
-        transaction.remove(view.path, superseded(view, dots, min(now, transaction.retention_time)))
-    await transaction.publish()
+def _with_newer(view: PathView, old: Collection[VersionEntry]) -> Iterator[list[ClaimId]]:
+    """Yield for each old file version its claim id and then those of newer versions, to compare their replication."""
+    claims, dots = [one.claim for one in view.versions], {one.dot for one in old}
+    for place, version in enumerate(view.versions):
+        if version.dot in dots:
+            newer = reversed(claims[max(1, place - _COMPARED_MAX) : place])
+            yield [version.claim, *newer, claims[0]]

@@ -32,6 +32,8 @@ BATCH_SIZE: Final = 8
 BIN_DAYS: Final = 30
 """For how long a node keeps blocks in its bin, unless its operator says otherwise."""
 BIN_SECONDS: Final = BIN_DAYS * 86400.0
+OWN_BIN_SECONDS: Final = 900.0
+"""For how long a node whose `bin_days` is 0 keeps its owner's removed blocks, so that running downloads can finish."""
 OLD_BIN_DAYS: Final = 7
 """The days for which a node is assumed to keep blocks in its bin, if it has not announced its period."""
 RESTORED_BLOCKS_MAX: Final = 16
@@ -219,6 +221,8 @@ class BinShares(Message, frozen=True, array_like=True):
 
     code = 177
     owners: Annotated[tuple[BinShare, ...], Meta(max_length=LIST_MAX)]
+    retained: Count = 0
+    """How many of these bytes cannot be deleted, because the end of their retention is not confirmed."""
 
 
 class BinHolders(Request[HoldersReply], frozen=True, array_like=True):

@@ -612,6 +612,8 @@ class BinEmptied(Message, frozen=True, array_like=True):
     """The number of blocks that remain in the bin."""
     unfinished: Count = 0
     """The bytes that unfinished puts had left behind."""
+    retained: Count = 0
+    """The bytes that stay because the end of their retention is not confirmed."""
 
 
 # --- the keyring

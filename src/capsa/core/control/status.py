@@ -122,6 +122,13 @@ class BucketLine(msgspec.Struct, frozen=True, array_like=True):
     """Advice on how to fix the reported failure of the bucket in which the node stores its blocks."""
 
 
+class DiskSpace(msgspec.Struct, frozen=True, array_like=True):
+    """The free and the total bytes of a disk."""
+
+    free: Count
+    size: Count
+
+
 class StatusReply(Message, frozen=True, array_like=True):
     """The state of the local node, its block store and its network."""
 
@@ -200,6 +207,14 @@ class StatusReply(Message, frozen=True, array_like=True):
     """The reachable nodes that are full, or have refused this owner's data for lack of space."""
     lacks_holder: bool = False
     """Whether this server refuses the writes of programs, because no other node takes a copy."""
+    has_own_bin: bool = True
+    """Whether this node keeps its owner's removed blocks too. `bin_days` always holds for other owners."""
+    holders_without_bin: NamedNodes = ()
+    """The owner's computers that hold this computer's files, and whose `bin_days` is 0. `shortest_bin` omits them."""
+    binned_size: Count = 0
+    """The bytes in this node's bin."""
+    disk: DiskSpace | None = None
+    """The space on the disk of the block store; None if the store is in a bucket."""
 
 
 class DescribeStanding(Request["Standing"], frozen=True, array_like=True):
@@ -372,6 +387,10 @@ class BalanceReply(Message, frozen=True, array_like=True):
     code = 172
     owners: Annotated[tuple[BalanceLine, ...], Meta(max_length=1024)]
     own: BalanceLine
+    rooms: Annotated[tuple[Count, ...], Meta(max_length=1024)] = ()
+    """For how many more bytes each server of the cluster has space; empty if this node is in no cluster."""
+    unmeasured: NamedNodes = ()
+    """The servers that did not say how much space they have."""
 
 
 class MaintenanceStatus(Request["MaintenanceStatusReply"], frozen=True, array_like=True):

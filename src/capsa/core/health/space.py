@@ -25,6 +25,10 @@ They have their own limit, so that many large folders do not hide the data that 
 """
 
 SEE_USAGE: Final = at_terminal("`capsa du` shows what takes the space, and how to free it.")
+HOW_DATES_ARE_CONFIRMED: Final = (
+    "Other members must confirm the date or, without members, most of your servers. A computer that has neither waits "
+    "until it has collected garbage on two different days since the retention ended."
+)
 
 
 class Use(StrEnum):
@@ -35,19 +39,23 @@ class Use(StrEnum):
     EXCLUDED = "excluded"
     """Files that were stored before their backup began to exclude them."""
     DELETED = "deleted"
-    """Files that only earlier snapshots have."""
+    """Files that only earlier snapshots have, or that a delete marker hides."""
     OLDER = "older"
     """Earlier versions of current files."""
     PINNED = "pinned"
     """Files and versions that are not current, in a snapshot that is pinned because of a mass change."""
     PROTECTED = "protected"
     """Files and versions that are not current, but are retained, shared, or in a snapshot that must stay as it is."""
+    CONCURRENT = "concurrent"
+    """Earlier versions that are in conflict, or that a command stored beside the versions of another computer."""
     LOCAL_COPY = "local-copy"
     """The copy in the data directory of a backup that also has another destination."""
     PACKS = "packs"
     """The unused parts of packs."""
     BIN = "bin"
     """The bin of this computer."""
+    ENDED_RETENTION = "ended-retention"
+    """Removed files on this computer whose retention has ended by a clock that is not confirmed yet."""
     TARGET_BIN = "target-bin"
     """The bin of a target."""
     MEMBER = "member"
@@ -169,7 +177,7 @@ def _size_in(one: SpaceUse, place: Place) -> int:
         return one.local_size
     if one.use is Use.TARGET_BIN:
         return one.size if place.kind is PlaceKind.TARGET and one.name in place.names else 0
-    return 0 if one.use in (Use.LOCAL_COPY, Use.BIN, Use.MEMBER) else one.size
+    return 0 if one.use in (Use.LOCAL_COPY, Use.BIN, Use.ENDED_RETENTION, Use.MEMBER) else one.size
 
 
 _DESCRIPTIONS: Final = {
@@ -179,17 +187,21 @@ _DESCRIPTIONS: Final = {
     Use.OLDER: "Earlier versions in {name}",
     Use.PINNED: "Files of {name} from before a mass change",
     Use.PROTECTED: "Earlier files of {name} that a snapshot, a share or a retention protects",
+    Use.CONCURRENT: "Earlier versions in {name} that are in conflict, or that different computers stored",
     Use.LOCAL_COPY: "The local copy of {name} on this computer",
     Use.PACKS: "Unused parts of packs",
     Use.BIN: "The bin of this computer, with removed files and outdated metadata",
+    Use.ENDED_RETENTION: "Removed files that were retained, until the end of their retention is confirmed",
     Use.TARGET_BIN: "The bin of {name}, with removed files and outdated metadata",
     Use.MEMBER: "The copies that this computer holds for {name}",
 }
+_DELETED_BY_PROGRAMS: Final = "Deleted files of {name} that delete markers or earlier snapshots keep"
 
 
 def _describe(one: SpaceUse) -> str:
     """Name a thing that takes space, and its largest file."""
-    description = _DESCRIPTIONS[one.use].format(name=one.name)
+    is_of_programs = one.use is Use.DELETED and not one.is_backup
+    description = (_DELETED_BY_PROGRAMS if is_of_programs else _DESCRIPTIONS[one.use]).format(name=one.name)
     if one.largest in ("", one.name):
         return description
     within = one.largest.removeprefix(f"{one.name}/")
@@ -216,6 +228,16 @@ def _advise_freeing(one: SpaceUse, place: Place) -> Advice:
             return advise("To move them to other members that have space, run: `capsa evict {name}`", name=one.name)
         case Use.PINNED:
             return advise("They can be freed once you have acknowledged the change. To see it, run: `capsa status`")
+        case Use.CONCURRENT:
+            return advise("`capsa history PATH` lists a file's versions, and `capsa rm PATH --version N` removes one.")
+        case Use.ENDED_RETENTION:
+            return Advice.of(HOW_DATES_ARE_CONFIRMED)
+        case Use.PROTECTED if not one.is_backup:
+            return advise(
+                "`capsa history PATH` shows until when a version is retained. To find snapshots that you can forget, "
+                "run: `capsa snapshots {folder}`",
+                folder=one.name,
+            )
         case Use.PROTECTED:
             return advise("To find snapshots that you can forget, run: `capsa snapshots {folder}`", folder=one.name)
         case Use.CURRENT if one.is_backup:

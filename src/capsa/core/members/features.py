@@ -55,6 +55,9 @@ NEEDS_QUORUM: Final = "needs-quorum"
 IGNORES_QUORUM: Final = "ignores-quorum"
 """The feature flag of nodes with the setting `consistency = "eventual"`. It is not in `ABILITIES`."""
 
+NO_OWN_BIN: Final = "no-own-bin"
+"""The feature flag of nodes whose `bin_days` is 0. They announce one day, which holds for other members only."""
+
 _BIN: Final = "bin-days="
 _SERVER: Final = "server="
 _CLUSTERED: Final = "clustered"

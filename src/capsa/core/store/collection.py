@@ -4,7 +4,7 @@ Deletion is final, and clocks can be wrong by years. So this node's clock is com
 each step. If no other owner's node can confirm it, blocks that were ever retained stay, and the days in the bin are
 counted in the uptime of this node (`UnconfirmedBinTimes`). In a network without other owners, a node may run only for
 the seconds of a command. There, the days also count once two collections have seen them pass (`ClockHistory`), as they
-do on a target.
+do on a target. The end of a retention is then confirmed in the same way or, in a cluster, by a majority of the servers.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class Allowance(StrEnum):
     NOTHING = "nothing"
     """Delete nothing, because other nodes' clocks contradict ours, or have not confirmed it yet."""
     UNRETAINED = "unretained"
-    """Delete only blocks that never had a retention date, because there is no other clock to confirm ours."""
+    """Do not trust our clock with the end of a retention, because no other owner's clock confirms it."""
     ALL = "all"
 
 

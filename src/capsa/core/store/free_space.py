@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from enum import IntEnum
 from typing import Final
 
@@ -46,3 +47,19 @@ class Margin(IntEnum):
         if self >= Margin.CROWDED:
             return disk_size * self // 100
         return min(disk_size, _COUNTED_SIZE_MAX) * self // 100
+
+
+def is_bin_filling_disk(binned_size: int, *, free: int, disk_size: int) -> bool:
+    """Whether a disk is getting full, and its bin holds more bytes than can still be stored on it."""
+    room = free - Margin.FULL.size_on(disk_size)
+    return free < Margin.ROOMY.size_on(disk_size) and binned_size >= max(room, Margin.LAST.size_on(disk_size), 1)
+
+
+def room_for_files(rooms: Collection[int], copies: int) -> int:
+    """Return how many bytes fit onto hosts with the given free bytes, if each byte is on `copies` different hosts.
+
+    A host cannot take more than one copy of everything, so the space of a much emptier host counts only in part.
+    """
+    ascending = sorted(rooms)
+    # Without the `n` emptiest hosts, the others must hold all but `n` of the copies.
+    return min(sum(ascending[: max(0, len(ascending) - n)]) // (copies - n) for n in range(copies))

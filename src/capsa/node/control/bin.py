@@ -37,6 +37,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
+from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
 from capsa.node.targets.keeper import TargetKeeper
@@ -81,10 +82,16 @@ class BinHandlers(Component):
     """Handles the control requests that inspect the bin (trash) and restore data from it."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        replication: ReplicationStack,
+        maintenance: Maintenance,
+        targets: TargetKeeper,
     ) -> None:
         super().__init__(context)
         self._targets = targets
+        self._collector = maintenance.collector
         self._store = self._storage.store
         self._members = peers.members
         self._links = peers.links
@@ -115,14 +122,16 @@ class BinHandlers(Component):
             since=tuple(max(0, since[blocks[index]]) for index in binned),
             elsewhere=tuple(index for index, block in enumerate(blocks) if block in found),
             silent=len(asked) - len(answers),
-            bin_seconds=int(self._timing.bin),
+            bin_seconds=int(self._timing.bin_for(is_own=True)),
             silent_nodes=name_silent(self._members, answers) if missing else (),
         ), ()
 
     async def _describe(self, session: Session, message: DescribeBin, payload: memoryview) -> Answer:
-        shares = (await self._storage.segments.bin_shares())[:LIST_MAX]
-        name, lasts = self._members.name_of, int(self._timing.bin)
-        return BinShares(tuple(BinShare(one, name(one), size, max(0, at) + lasts) for one, size, at in shares)), ()
+        shares = []
+        for owner, size, latest in (await self._storage.segments.bin_shares())[:LIST_MAX]:
+            until = max(0, latest) + int(self._timing.bin_for(is_own=owner == self._config.owner))
+            shares.append(BinShare(owner, self._members.name_of(owner), size, until))
+        return BinShares(tuple(shares), await self._collector.measure_unconfirmed_retention()), ()
 
     async def _find_old_heads(self, session: Session, message: FindOldHeads, payload: memoryview) -> Answer:
         """Collect the owner's catalog heads from before a given time, from reachable nodes and targets.

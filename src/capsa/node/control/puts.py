@@ -94,6 +94,7 @@ class PutHandlers(Component):
             kept -= await self._targets.borrowed.find(sorted(kept))
         if message.route is c.Route.TARGETS:
             kept |= self._targets.stream.unsettled.intersection(message.ids)
+        self._active.note_reused(session, ClaimId(message.claim), kept)
         wanted = tuple(index for index, block in enumerate(message.ids) if block not in kept)
         return c.Wanted(wanted, self._batch_length() if wanted else BATCH_MAX), ()
 
@@ -213,6 +214,7 @@ class PutHandlers(Component):
         # Check again, because nothing protected the blocks from garbage collection until the claim was stored.
         if await self._store.missing(list(part.sizes)):
             raise ChangedError("Blocks of this claim were deleted while it was signed.", "Put the file again.")
+        self._active.note_claimed(session, part.ids)
         claims = [item.claim for item in part.items]
         await self._on_disk(self._claims.touch, claims, self._clock.now())
         if message.wait:

@@ -125,7 +125,7 @@ class CommandHandlers(Component):
             **self._puts.handlers,
             **self._departure.handlers,
             **AdjustmentHandlers(context, peers, replication, upload).handlers,
-            **BinHandlers(context, peers, replication, targets).handlers,
+            **BinHandlers(context, peers, replication, maintenance, targets).handlers,
             **ClaimHandlers(context, peers, replication).handlers,
             **KeyringHandlers(context).handlers,
             **LastCopyHandlers(context, peers, replication).handlers,

@@ -79,6 +79,7 @@ class StatusHandlers(Component):
         lines = other_lines(peers.members, self._config.node)
         states = [line.state for line in lines]
         holders = self._counted_holders(blocks)
+        without_bin = peers.features.without_bin(holders)
         if storage.bucket is not None:
             failure = failure or storage.bucket.read_failure
         return q.StatusReply(
@@ -115,7 +116,7 @@ class StatusHandlers(Component):
             shut_out=peers.members.admitted and peers.pool.is_shut_out,
             flooding=tuple(peers.members.flooding()[:LIST_MAX]),
             bin_days=self._timing.bin_days,
-            shortest_bin=peers.features.shortest_bin(holders),
+            shortest_bin=peers.features.shortest_bin(set(holders) - without_bin),
             bucket=await self._describe_bucket(failure),
             stalled=name_nodes(peers.members, peers.disks.stalled()),
             quorum_fault=fault.message if (fault := peers.servers.find_fault()) else "",
@@ -125,6 +126,10 @@ class StatusHandlers(Component):
                 peers.members, self._replication.placement.full() | self._replication.sender.refusing()
             ),
             lacks_holder=self._lacks_holder(),
+            has_own_bin=self._timing.own_bin is None,
+            holders_without_bin=name_nodes(peers.members, without_bin),
+            binned_size=stats.binned_size_bytes,
+            disk=q.DiskSpace(storage.store.free, storage.store.total) if storage.bucket is None else None,
         ), ()
 
     def _lacks_holder(self) -> bool:
@@ -244,7 +249,7 @@ class StatusHandlers(Component):
     async def _balance(self, session: Session, message: q.Balance, payload: memoryview) -> Answer:
         balances, limits, roster = self._maintenance.balances, self._maintenance.limits, self._peers.members.roster
         me, told, lines = self._config.owner, await balances.ask(), []
-        kept_by = await balances.kept_by(told)
+        kept_by = await balances.kept_by({node: reply.size for node, reply in told.items()})
         estimated = {roster.owner_of(node) for node in self._peers.members.others() if node not in told}
         # The owners of stored claims are included, because an owner who was revoked or lost their computer has no node.
         for owner in sorted({*balances.others(), *await self._storage.segments.claimants()} - {me}):
@@ -258,7 +263,14 @@ class StatusHandlers(Component):
         if len(lines) > LIST_MAX:
             lines.sort(key=lambda line: line.kept_for + line.kept_by, reverse=True)
         own = q.BalanceLine(me, "", await balances.kept_for(me), kept_by[me], estimated=me in estimated)
-        return q.BalanceReply(tuple(lines[:LIST_MAX]), own), ()
+        rooms, unmeasured = list[int](), set[NodeId]()
+        if servers := self._peers.other_servers():
+            found = {node: told[node].room if node in told else None for node in servers}
+            found[self._config.node] = await balances.room_for_owner()
+            rooms = [room for room in found.values() if room is not None][:LIST_MAX]
+            unmeasured = {node for node, room in found.items() if room is None}
+        named = name_nodes(self._peers.members, unmeasured)
+        return q.BalanceReply(tuple(lines[:LIST_MAX]), own, tuple(rooms), named), ()
 
     async def _holders(self, session: Session, message: q.Holders, payload: memoryview) -> Answer:
         blocks = tuple(BlockId(block) for block in message.ids)

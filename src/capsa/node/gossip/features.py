@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 from capsa.core.control.claims import OLD_BIN_DAYS
 from capsa.core.ids import NodeId
-from capsa.core.members.features import FEATURES, Role, bin_days_of, bin_feature
+from capsa.core.members.features import FEATURES, NO_OWN_BIN, Role, bin_days_of, bin_feature
 from capsa.core.members.statements import sign_features
 from capsa.core.signatures import encode_signed
 from capsa.node.context import Component, NodeContext
@@ -36,7 +36,8 @@ class NodeFeatures(Component):
             said, before = self._members.features().get(self._config.node), self.role_of(self._config.node) or Role()
             changes = before.changes + (before.is_server != self._config.is_server)
             role = Role(changes, before.is_clustered or is_clustered)
-            names = (*FEATURES, bin_feature(self._timing.bin_days), *role.names)
+            own_bin = () if self._timing.own_bin is None else (NO_OWN_BIN,)
+            names = (*FEATURES, bin_feature(self._timing.bin_days), *own_bin, *role.names)
             if said is not None and set(said.names) == set(names):
                 return
             created = max(int(self._clock.now()), said.created + 1 if said else 0)
@@ -52,3 +53,9 @@ class NodeFeatures(Component):
         """Return the fewest days for which any of these nodes says that it keeps removed blocks; 0 without nodes."""
         said = self._members.features()
         return min((bin_days_of(said[node].names if node in said else ()) or OLD_BIN_DAYS for node in nodes), default=0)
+
+    def without_bin(self, nodes: Collection[NodeId]) -> set[NodeId]:
+        """Return those of the nodes that belong to this owner, and say that they keep none of its removed blocks."""
+        said = self._members.features()
+        own = (node for node in nodes if self._members.roster.owner_of(node) == self._config.owner)
+        return {node for node in own if node in said and NO_OWN_BIN in said[node].names}

@@ -185,9 +185,9 @@ class ClaimRecords:
         """Return the claims of all unfinished puts, and all claims that are waiting to be released."""
         return [ClaimId(claim) for claim in self.database.blobs("SELECT claim FROM puts UNION SELECT claim FROM stale")]
 
-    def any_open(self, claims: Sequence[bytes]) -> bool:
-        """Whether any of the given claims belongs to an unfinished put."""
-        return bool(self.database.among(f"{_STILL_OPEN} LIMIT 1", claims))
+    def still_open(self, claims: Sequence[bytes]) -> list[ClaimId]:
+        """Return those of the given claims that belong to unfinished puts."""
+        return [ClaimId(claim) for (claim,) in self.database.among(_STILL_OPEN, claims) if isinstance(claim, bytes)]
 
     def any_storing_file(self, claims: Sequence[bytes]) -> bool:
         """Whether any of the given claims belongs to an unfinished put, other than a multipart upload of 0.6.0.
@@ -250,7 +250,7 @@ class ClaimRecords:
         """Abandon the unfinished uploads among these claim ids, and return their ids for the caller to free the
         blocks.
         """
-        found = [ClaimId(claim) for (claim,) in self.database.among(_STILL_OPEN, claims) if isinstance(claim, bytes)]
+        found = self.still_open(claims)
         self._give_up(found, _DUE)
         return found
 

@@ -9,24 +9,25 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.claims import is_upload_claim
 from capsa.core.control import commands as c
 from capsa.core.copies.cutoff import find_vanished
-from capsa.core.encoding import decode
 from capsa.core.ids import BlockId, ClaimId, OwnerId
-from capsa.core.store.collection import Allowance, ClockHistory, UnconfirmedBinTimes
-from capsa.errors import BusyError, CapsaError, FormatError, RefusedError
+from capsa.core.store.collection import Allowance
+from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.tables import REFILLING
+from capsa.node.store.active_puts import ActivePuts
+from capsa.node.store.bin_clock import BinClock
 from capsa.node.store.former_members import FormerMemberClaims
 from capsa.runtime import concurrently, loop_time
 from capsa.stores.base import COLLECTED_MAX, BlockStore
@@ -37,71 +38,17 @@ GATHER_SECONDS: Final = 5.0
 """How long garbage collection waits after a release, so that it handles further releases in the same run."""
 EMPTYING_SECONDS: Final = 300.0
 """The time limit for one request to empty the bin. After it, the node replies even if work remains."""
-_PUTS_SECONDS: Final = 30.0
-"""How long emptying the bin waits for running puts."""
-_PUTS_POLL_SECONDS: Final = 0.25
 _AT_ONCE: Final = 1024
 """The number of blocks collected in one step. Puts and claims can proceed between the steps."""
 _STALLED_PASSES_MAX: Final = 3
 """How many passes in a row may make no progress, because of concurrent puts or claims, before collection stops."""
-_ACTIVE_MANY: Final = 8192
-_UNCONFIRMED: Final = "unconfirmed binning"
-_UNCONFIRMED_SIZE_MAX: Final = 4096
-_CLOCK_HISTORY: Final = "clock history"
-_CLOCK_HISTORY_SIZE_MAX: Final = 256
+_OWN_PASSES: Final = 3
+"""How often the owner's removed data is looked for within `Timing.own_bin`."""
 
 _log = logging.getLogger(__name__)
 
-_Find = Callable[[float, bool], Awaitable[list[BlockId]]]
+_Find = Callable[[float, Allowance], Awaitable[list[BlockId]]]
 _Do = Callable[[Sequence[BlockId], float, Allowance], Awaitable[None]]
-
-
-class ActivePuts(Component):
-    """Tracks the claims of running puts by their commands' sessions, so that their blocks are not deleted."""
-
-    def __init__(self, context: NodeContext) -> None:
-        super().__init__(context)
-        self._claims = self._state.claims
-        self._by_session: defaultdict[Session, set[ClaimId]] = defaultdict(set)
-
-    def add(self, session: Session, claims: Iterable[bytes]) -> None:
-        """Register a command's running uploads by their claim ids, so that garbage collection spares their blocks."""
-        self._by_session[session].update(map(ClaimId, claims))
-
-    def closed(self, session: Session) -> None:
-        """Stop counting a command's uploads as running, because its connection to the node has ended."""
-        self._by_session.pop(session, None)
-
-    def all(self) -> frozenset[ClaimId]:
-        """Return the claims of all puts that a command works on."""
-        return frozenset[ClaimId]().union(*self._by_session.values())
-
-    async def forget_recorded(self, session: Session) -> None:
-        """Drop a command's finished puts from memory once there are many, because it may store millions of files."""
-        active = self._by_session[session]
-        if len(active) > _ACTIVE_MANY:
-            known = frozenset(active)
-            active -= known.difference(await self._on_disk(self._claims.unfinished))
-
-    async def wait_for_running(self) -> None:
-        """Wait until the puts that are running now have ended. Raises `BusyError` if that takes too long."""
-        running, give_up_at = self.all(), loop_time() + _PUTS_SECONDS
-        while await self._on_disk(self._claims.any_open, sorted(running)):
-            if loop_time() >= give_up_at:
-                raise BusyError(
-                    "The bin cannot be emptied while files are being stored, because they may need its data.",
-                    "Try again when the backup or upload has ended.",
-                )
-            await asyncio.sleep(_PUTS_POLL_SECONDS)
-            running &= self.all()
-
-    async def give_up_idle(self) -> list[ClaimId]:
-        """Give up all puts that no command works on; return the claims under which they may have left blocks."""
-        unfinished = await self._on_disk(self._claims.unfinished)
-        active = self.all()
-        idle = [claim for claim in unfinished if claim not in active]
-        await self._on_disk(self._claims.give_up, idle)
-        return idle
 
 
 class Collector(Component):
@@ -112,8 +59,10 @@ class Collector(Component):
     ) -> None:
         super().__init__(context)
         self._store: BlockStore = self._storage.guests
+        self._segments = self._storage.segments
         self._members = peers.members
         self._clocks = peers.clocks
+        self.bin_clock = BinClock(context, peers)
         self._duplicates = peers.duplicates
         self._active = active
         self._former_members = former_members
@@ -122,17 +71,23 @@ class Collector(Component):
         self._collecting = asyncio.Lock()
         self._compactor = PeriodicWorker(self.compact_all, pause=None, log=_log, failure="compaction postponed")
         self._compacting = asyncio.Lock()
-        self._unconfirmed: UnconfirmedBinTimes | None = None
         self._hindered_by = ""
         """The last logged reason for postponing garbage collection, so that it is logged only once."""
-        self._counted_until = loop_time()
         self.handlers: Handlers = {c.EmptyBin: self._empty_bin}
 
     # --- when to collect
 
     async def run(self) -> None:
         """Collect every `Timing.collect`, and compact, until cancelled."""
-        await concurrently([self._collect_periodically(), self._compactor.run()])
+        jobs = [self._collect_periodically(), self._compactor.run()]
+        if (own_bin := self._timing.own_bin) is not None:
+            jobs.append(self._delete_own_periodically(own_bin / _OWN_PASSES))
+        await concurrently(jobs)
+
+    async def _delete_own_periodically(self, every: float) -> None:
+        while True:
+            await asyncio.sleep(every)
+            await self.delete_own_removed()
 
     async def _collect_periodically(self) -> None:
         every = self._timing.collect
@@ -168,13 +123,13 @@ class Collector(Component):
             if reason:
                 return False
             async with self._collecting:
-                await self._note_clock()
+                await self.bin_clock.note_collection()
                 # Delete first, because moving blocks to the bin needs some disk space.
                 if discarding and (blocks := await self._delete_expired()):
                     _log.info("%d unclaimed blocks were deleted", blocks)
                     await self._storage.guests.measure()
                 await self._former_members.look(self._clocks.allowance)
-                await self._storage.segments.settle_pending()
+                await self._segments.settle_pending()
                 await self._process_in_batches(self._collectable, self._bin, self._clocks.allowance)
                 if discarding:
                     await self._thin_old_heads()
@@ -185,6 +140,16 @@ class Collector(Component):
 
     async def hindrance(self) -> str:
         """Return why nothing may be collected now; empty if it may."""
+        if reason := await self._doubt_about_claims():
+            return reason
+        if vanished := find_vanished(self._members.views()):
+            return f"{vanished.nodes} of {vanished.members} other nodes vanished at once: this computer may be cut off"
+        if self._clocks.allowance(self._clock.now()) is Allowance.NOTHING:
+            return "the other nodes do not confirm this computer's clock"
+        return ""
+
+    async def _doubt_about_claims(self) -> str:
+        """Return why this node may not know which of its blocks are needed; empty if it knows."""
         if self._config.settings_error:
             return "capsa.toml is invalid"
         if self._duplicates.found:
@@ -192,27 +157,84 @@ class Collector(Component):
         refilling = await self._on_disk(self._state.value, REFILLING)
         if refilling and self._members.others():
             return "this node is still fetching its blocks from the other nodes"
-        if vanished := find_vanished(self._members.views()):
-            return f"{vanished.nodes} of {vanished.members} other nodes vanished at once: this computer may be cut off"
-        if self._clocks.allowance(self._clock.now()) is Allowance.NOTHING:
-            return "the other nodes do not confirm this computer's clock"
         return ""
+
+    async def _may_skip_bin(self) -> bool:
+        """Whether unclaimed blocks may be deleted without the delay that protects the blocks of unknown claims."""
+        return not (self._segments.unreadable_segments or await self._doubt_about_claims())
 
     # --- what to collect
 
-    async def _collectable(self, now: float, retained: bool) -> list[BlockId]:
-        return await self._store.collectable(now, retained=retained)
+    async def _collectable(self, now: float, allowed: Allowance) -> list[BlockId]:
+        retention_time = await self.bin_clock.retention_time(now, allowed)
+        if retention_time == now:
+            return await self._store.collectable(now)
+        once_retained = await self._store.collectable(retention_time) if retention_time else ()
+        return sorted({*await self._store.collectable(now, retained=False), *once_retained})
+
+    async def _binned(self, before: float, now: float, allowed: Allowance) -> list[BlockId]:
+        """Return the blocks that went to the bin by the Unix time `before`, except those that may still be retained."""
+        retention_time = await self.bin_clock.retention_time(now, allowed)
+        if retention_time == now:
+            return await self._store.binned(before)
+        blocks = set(await self._store.binned(before) if retention_time else ())
+        if blocks:
+            blocks.difference_update(await self._segments.retained(sorted(blocks), at=retention_time))
+        return sorted(blocks.union(await self._store.binned(before, retained=False)))
 
     async def _delete_expired(self) -> int:
-        await self._count_time()
+        await self.bin_clock.count_running_time()
 
-        async def find(now: float, retained: bool) -> list[BlockId]:
-            return await self._store.binned(await self._expiry_cutoff(now), retained=retained)
+        async def find(now: float, allowed: Allowance) -> list[BlockId]:
+            return await self._binned(await self.bin_clock.expiry_cutoff(now), now, allowed)
 
         return await self._process_in_batches(find, self._discard, self._clocks.allowance)
 
+    async def delete_own_removed(self) -> int:
+        """Delete the owner's removed data if `bin_days` is 0, and return the number of blocks.
+
+        That needs no confirmed date, except for retained data. A running node lets the data stay for `Timing.own_bin`,
+        so that downloads which have begun can finish. Catalog pages are left to `capsa.node.store.replaced_pages`.
+        """
+        if (own_bin := self._timing.own_bin) is None:
+            return 0
+
+        async def find(now: float, allowed: Allowance) -> list[BlockId]:
+            # While garbage collection is postponed, blocks do not even enter the bin.
+            enters_bin = self._config.serving and not await self.hindrance()
+            found = await self._segments.removed_by(
+                self._config.owner,
+                now,
+                binned_before=now - own_bin if enters_bin else None,
+                retention_time=await self.bin_clock.retention_time(now, allowed),
+            )
+            return await self._without_reused(found)
+
+        blocks = 0
+        try:
+            if await self._may_skip_bin():
+                await self._clocks.ask()
+                async with self._collecting:
+                    await self._segments.settle_pending()
+                    blocks = await self._process_in_batches(find, self._discard, self._allowance_at_least_unretained)
+        except CapsaError as error:
+            _log.warning("garbage collection postponed: %s", error.message)
+        if blocks:
+            _log.info("%d removed blocks were deleted", blocks)
+            self._compactor.wake()
+        return blocks
+
+    def _allowance_at_least_unretained(self, now: float) -> Allowance:
+        """Return the allowance for deletions that wait for no period, and so need a date only for retained blocks."""
+        return Allowance.ALL if self._clocks.allowance(now) is Allowance.ALL else Allowance.UNRETAINED
+
+    async def _without_reused(self, blocks: Sequence[BlockId]) -> list[BlockId]:
+        """Leave out the unclaimed blocks that a running put has skipped while they were still claimed."""
+        reused = await self._active.reused_blocks() if blocks else set()
+        return [block for block in blocks if block not in reused]
+
     async def _thin_old_heads(self) -> None:
-        ripe = await self._expiry_cutoff(now := self._clock.now())
+        ripe = await self.bin_clock.expiry_cutoff(now := self._clock.now())
         if (allowed := self._clocks.allowance(now)) is not Allowance.NOTHING:
             # A clock that no other node confirms may have jumped forward, so the heads are kept for twice as long.
             if allowed is not Allowance.ALL:
@@ -234,7 +256,7 @@ class Collector(Component):
             allowed = allow(now)
             if allowed is Allowance.NOTHING:
                 return done
-            blocks = await find(now, allowed is Allowance.ALL)
+            blocks = await find(now, allowed)
             moved = 0
             for some in batched(blocks, _AT_ONCE):
                 now = self._clock.now()
@@ -254,64 +276,13 @@ class Collector(Component):
 
     async def _bin(self, blocks: Sequence[BlockId], now: float, allowed: Allowance) -> None:
         if allowed is not Allowance.ALL:
-            await self._count_time()
-            await self._save_unconfirmed((await self._load_unconfirmed()).binning(now, self._timing.bin))
+            await self.bin_clock.note_unconfirmed_binning(now)
         await self._store.bin(blocks, now)
 
     async def _discard(self, blocks: Sequence[BlockId], now: float, allowed: Allowance) -> None:
         await self._store.discard(blocks, now)
 
-    # --- binning at times that no other node confirmed
-
-    async def _expiry_cutoff(self, now: float) -> float:
-        """Return the Unix time before which blocks must have gone to the bin to be discarded at `now`."""
-        ripe = (await self._load_unconfirmed()).ripe(now, self._timing.bin)
-        if self._has_other_owners():
-            return ripe
-        return max(ripe, (await self._clock_history()).ripe(now, self._timing.bin))
-
-    def _has_other_owners(self) -> bool:
-        """Whether the network has a node that could confirm this clock, however long that node has been offline."""
-        return any(self._members.roster.owner_of(node) != self._config.owner for node in self._members.others())
-
-    async def _note_clock(self) -> None:
-        if not self._has_other_owners():
-            before = await self._clock_history()
-            if (after := before.seen(self._clock.now())) != before:
-                await self._save_value(_CLOCK_HISTORY, after)
-
-    async def _clock_history(self) -> ClockHistory:
-        return await self._load_value(_CLOCK_HISTORY, ClockHistory, size_max=_CLOCK_HISTORY_SIZE_MAX) or ClockHistory()
-
-    async def _count_time(self) -> None:
-        """Advance the expiry timers of blocks that entered the bin while no other node had confirmed the wall clock.
-
-        That clock may be wrong, so these timers count the node's running time.
-        """
-        before, passed = await self._load_unconfirmed(), loop_time()
-        after = before.passed(passed - self._counted_until, self._timing.bin)
-        self._counted_until = passed
-        if before.slots:
-            await self._save_unconfirmed(after)
-        else:
-            self._unconfirmed = after
-
-    async def _load_unconfirmed(self) -> UnconfirmedBinTimes:
-        if self._unconfirmed is None:
-            kept = await self._on_disk(self._state.value, _UNCONFIRMED)
-            try:
-                self._unconfirmed = (
-                    decode(UnconfirmedBinTimes, kept, size_max=_UNCONFIRMED_SIZE_MAX) if kept else UnconfirmedBinTimes()
-                )
-            # Any block may have entered the bin under an unconfirmed clock, so all must wait a full bin period.
-            except FormatError:
-                self._unconfirmed = UnconfirmedBinTimes().binning(0.0, self._timing.bin)
-        return self._unconfirmed
-
-    async def _save_unconfirmed(self, unconfirmed: UnconfirmedBinTimes) -> None:
-        if unconfirmed != self._unconfirmed:
-            await self._save_value(_UNCONFIRMED, unconfirmed)
-            self._unconfirmed = unconfirmed
+    # --- abandoned puts
 
     async def abandon(self, claims: Sequence[ClaimId]) -> int:
         """Delete the blocks that only abandoned puts used, and return their total size.
@@ -364,12 +335,13 @@ class Collector(Component):
         """Delete everything in the bin and all unclaimed blocks now, and compact the store to free the disk space.
 
         Unclaimed blocks skip the bin, which needs space itself, so this works on a full disk. The blocks of all owners
-        are affected. Blocks that were ever retained are spared unless other nodes confirm the local clock.
+        are affected. Blocks that running puts rely on are spared, and so are those whose retention has ended only by a
+        clock that is not confirmed.
 
         This skips the delay that protects blocks whose claims are not known yet. So it raises `RefusedError` if a
-        segment is unreadable, and waits for running puts.
+        segment is unreadable.
         """
-        if unreadable := self._storage.segments.unreadable_segments:
+        if unreadable := self._segments.unreadable_segments:
             raise RefusedError(
                 f"The bin cannot be emptied, because {unreadable[0]} in the data directory could not be read.",
                 "That file may say that data in the bin is still needed. Correct its permissions, and restart any "
@@ -377,24 +349,27 @@ class Collector(Component):
             )
         until = loop_time() + EMPTYING_SECONDS
 
-        def allow(now: float) -> Allowance:
-            return Allowance.ALL if self._clocks.allowance(now) is Allowance.ALL else Allowance.UNRETAINED
+        async def find_unclaimed(now: float, allowed: Allowance) -> list[BlockId]:
+            return await self._without_reused(await self._collectable(now, allowed))
 
-        async def find_unclaimed(now: float, retained: bool) -> list[BlockId]:
-            return await self._after_running_puts(await self._collectable(now, retained))
-
-        async def find_binned(now: float, retained: bool) -> list[BlockId]:
-            return await self._after_running_puts(await self._store.binned(math.inf, retained=retained))
+        async def find_binned(now: float, allowed: Allowance) -> list[BlockId]:
+            return await self._without_reused(await self._binned(math.inf, now, allowed))
 
         await self._clocks.ask()
         unfinished = await self.abandon(await self._active.give_up_idle())
         async with self._collecting:
-            await self._storage.segments.settle_pending()
+            with suppress(NoSpaceError):
+                await self.bin_clock.note_collection()
+            await self._segments.settle_pending()
             size_bytes = (await self._store.stats()).size_bytes
-            blocks = await self._process_in_batches(find_unclaimed, self._discard, allow, until)
+            blocks = await self._process_in_batches(
+                find_unclaimed, self._discard, self._allowance_at_least_unretained, until
+            )
             before = await self._store.stats()
             size_bytes = max(0, size_bytes - before.size_bytes)
-            blocks += await self._process_in_batches(find_binned, self._discard, allow, until)
+            blocks += await self._process_in_batches(
+                find_binned, self._discard, self._allowance_at_least_unretained, until
+            )
             after = await self._store.stats()
             size_bytes += max(0, before.binned_size_bytes - after.binned_size_bytes)
             if blocks:
@@ -404,13 +379,14 @@ class Collector(Component):
             given = await self._compact()
             freed += given
         self._compactor.wake()
-        return c.BinEmptied(blocks, size_bytes, freed, after.binned, unfinished)
+        retained = await self.measure_unconfirmed_retention()
+        return c.BinEmptied(blocks, size_bytes, freed, after.binned, unfinished, retained)
 
-    async def _after_running_puts(self, blocks: list[BlockId]) -> list[BlockId]:
-        """Return unclaimed blocks once every put has ended that may have skipped them while they were claimed."""
-        if blocks:
-            await self._active.wait_for_running()
-        return blocks
+    async def measure_unconfirmed_retention(self) -> int:
+        """Return the bytes of the unclaimed blocks that stay only because the end of their retention is unconfirmed."""
+        now = self._clock.now()
+        retention_time = await self.bin_clock.retention_time(now, self._clocks.allowance(now))
+        return await self._segments.size_retained_between(retention_time, now) if retention_time < now else 0
 
     async def _empty_bin(self, session: Session, message: c.EmptyBin, payload: memoryview) -> Answer:
         return await self.empty(), ()

@@ -19,6 +19,7 @@ from capsa.core.copies.held_sizes import HeldSizes
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.ids import BlockId, NodeId, OwnerId
 from capsa.core.messages import PAYLOAD_SIZE_MAX, GetKeptSize, KeptSize
+from capsa.core.store.free_space import Margin
 from capsa.core.store.owner_limits import fair_share, is_scarce, limit_in_bytes
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.net.rpc import Answer
@@ -57,20 +58,26 @@ class Balances(Component):
     async def tell(self, session: Session, message: GetKeptSize, payload: memoryview) -> Answer:
         """Answer a peer's question of how many bytes this node stores for that peer's owner."""
         owner = self._peers.members.roster.owner_of(session.peer.node)
-        return KeptSize(await self.kept_for(owner) if owner else 0), ()
+        room = await self.room_for_owner() if owner == self._config.owner else None
+        return KeptSize(await self.kept_for(owner) if owner else 0, room), ()
 
-    async def ask(self) -> dict[NodeId, int]:
-        """Return the bytes that each connected node says it stores for this owner.
+    async def room_for_owner(self) -> int | None:
+        """Return how many more bytes of its own owner this node takes; None if it stores its blocks in a bucket."""
+        if self._storage.bucket is not None:
+            return None
+        return 0 if await self._storage.is_full() else await self._storage.store.room_to_spare(Margin.FULL)
+
+    async def ask(self) -> dict[NodeId, KeptSize]:
+        """Return what each connected node says that it stores for this owner.
 
         This is unverified, for display only.
         """
-        told: dict[NodeId, int] = {}
+        told: dict[NodeId, KeptSize] = {}
 
         async def ask(node: NodeId) -> None:
             with suppress_and_log(CapsaError, TimeoutError, reason="The node's figure is only for display."):
                 async with asyncio.timeout(self._timing.hedge):
-                    reply = await self._peers.links.ask(node, GetKeptSize())
-                    told[node] = reply.size
+                    told[node] = await self._peers.links.ask(node, GetKeptSize())
 
         async with TaskGroup() as group:
             for node in self._peers.links.connected():

@@ -25,12 +25,13 @@ from capsa.core.claims import ClaimPart, ReleaseNote, parse_stored_part
 from capsa.core.control.targets import HeldBack, Task
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.store.collection import Allowance, ClockHistory, is_upkeep_due
+from capsa.core.store.collection import ClockHistory, is_upkeep_due
 from capsa.core.targets.deletion import find_never_listed
 from capsa.core.targets.layout import FOLDER, RESERVE, SIDECARS, SPARES, STATES, UNFINISHED, prefix_of, protected_path
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
+from capsa.node.store.bin_clock import BinClock
 from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
@@ -82,12 +83,17 @@ class TargetCollector(Component):
     """
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, registry: TargetRegistry, updater: TargetUpdater
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        bin_clock: BinClock,
+        registry: TargetRegistry,
+        updater: TargetUpdater,
     ) -> None:
         super().__init__(context)
         self._segments = self._storage.segments
         self._members = peers.members
-        self._clocks = peers.clocks
+        self._bin_clock = bin_clock
         self._registry = registry
         self._updater = updater
 
@@ -174,10 +180,6 @@ class TargetCollector(Component):
         await self._registry.change(connection.id, clock=history)
         return history
 
-    async def _is_clock_confirmed(self) -> bool:
-        await self._clocks.ask()
-        return self._clocks.allowance(self._clock.now()) is Allowance.ALL
-
     async def _find_unneeded(self, blocks: Iterable[BlockId]) -> list[BlockId]:
         """Return the blocks that no claim on this computer keeps. A newer claim may not have reached the target."""
         unneeded = list[BlockId]()
@@ -206,7 +208,7 @@ class TargetCollector(Component):
 
     async def examine_bin(self, connection: TargetConnection) -> BinContents:
         """Return what emptying a target's bin would delete, once the target has all releases. Nothing is written."""
-        is_clock_confirmed, now = await self._is_clock_confirmed(), self._clock.now()
+        retention_time = await self._bin_clock.ask_retention_time()
         async with self._updater.writing(connection) as (store, _, states):
             found = BinContents(await self._find_hindrance(connection, store, states))
             sizes, retained = dict[BlockId, int](), set[BlockId]()
@@ -219,7 +221,7 @@ class TargetCollector(Component):
                     if item.claim in released:
                         sizes[block] = size
                         blocks_of[item.claim].add(block)
-                    if item.retain_until and not (is_clock_confirmed and item.retain_until <= now):
+                    if item.retain_until > retention_time:
                         retained.add(block)
             unclaimed = await self._find_unclaimed(store, retained=False)
             going = set[BlockId]()
@@ -321,7 +323,7 @@ class TargetCollector(Component):
         """
         if not self._is_safe(progress):
             return
-        is_clock_confirmed, now = await self._is_clock_confirmed(), self._clock.now()
+        retention_time, now = await self._bin_clock.ask_retention_time(), self._clock.now()
         ripe = (await self._note_clock(connection, now)).ripe(now, bin_days * DAY)
         async with self._updater.writing(connection) as (store, prefix, states):
             if await self._find_damage(connection, store, states):
@@ -332,8 +334,8 @@ class TargetCollector(Component):
             if task is not Task.COLLECT and await self._find_hindrance(connection, store, states):
                 task = Task.COLLECT
             binned_before = math.inf if task is Task.EMPTY else ripe
-            expired = await store.binned(binned_before, retained=is_clock_confirmed, limit=_BLOCKS_MAX)
-            await self._discard(connection, store, expired, now)
+            expired = await store.binned(binned_before, limit=_BLOCKS_MAX)
+            await self._discard(connection, store, await _without_retained(store, expired, retention_time), now)
             if task is not Task.COLLECT:
                 # These blocks need no grace period, because no claim part is on its way for them.
                 early = await self._find_early(connection, store, states, only_unlisted=task is Task.DROP_UNLISTED)
@@ -462,3 +464,11 @@ async def _find_listed(states: States) -> set[bytes]:
     """
     used = [one.state for one in (states.newest, await states.last_complete()) if one]
     return {part for state in used for part in set(state.parts).difference(state.incomplete)}
+
+
+async def _without_retained(store: TargetStore, blocks: Sequence[BlockId], retention_time: float) -> list[BlockId]:
+    """Leave out the blocks on a target whose retention has not ended by a Unix time."""
+    retained = set[BlockId]()
+    for some in batched(blocks, LIST_MAX):
+        retained.update(await store.retained(some, at=retention_time))
+    return [block for block in blocks if block not in retained]

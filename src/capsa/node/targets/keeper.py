@@ -108,7 +108,7 @@ class TargetKeeper(Component, TaskOwner):
             locations,
             observations,
         )
-        self.collector = TargetCollector(context, peers, registry, self._updater)
+        self.collector = TargetCollector(context, peers, maintenance.collector.bin_clock, registry, self._updater)
         maintenance.collector.longest_target_bin = self._longest_bin
         self._eviction = LocalCopyEviction(
             context, peers, replication.damage, replication.survey, registry, locations, self._updater

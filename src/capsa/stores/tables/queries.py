@@ -11,6 +11,7 @@ from typing import Final
 import apsw
 from msgspec import Struct
 
+from capsa.core.claims import PAGE_MARK
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.core.store.segments import RecordKind
 from capsa.stores.base import PENDING_RENEWED_SECONDS, PENDING_SECONDS, StoreStats
@@ -50,6 +51,17 @@ SELECT blocks.id FROM (SELECT DISTINCT number FROM (
     UNION ALL SELECT number FROM pending WHERE came <= :now - {PENDING_SECONDS - 1}
 )) AS candidate CROSS JOIN blocks USING (number)
 WHERE blocks.segment <> 0 AND NOT {_BINNED} AND NOT {_KEPT} AND (:retained OR NOT {_RETAINED}) LIMIT :limit
+"""
+_UNCLAIMED: Final = "SELECT number FROM bin UNION SELECT number FROM candidates CROSS JOIN cover USING (item)"
+"""The row numbers of the blocks in the bin, and of those that may be about to enter it."""
+# A time in the future means that the clock was put back since.
+_BINNED_BEFORE: Final = "SELECT number FROM bin WHERE since <= :before OR since > :now"
+_IS_OWNERS: Final = "items.owner = (SELECT owner FROM owners WHERE id = :owner)"
+_IS_PAGE: Final = f"substr(items.claim, 1, {len(PAGE_MARK)}) = x'{PAGE_MARK.hex()}'"
+_REMOVED_BY_OWNER: Final = f"""
+SELECT blocks.id FROM ({{}}) CROSS JOIN blocks USING (number)
+WHERE blocks.segment <> 0 AND {is_covered(_IS_OWNERS)} AND NOT {_KEPT}
+    AND NOT {is_covered(f"NOT {_IS_OWNERS} OR {_IS_PAGE} OR retain_until > :retention_time")} LIMIT :limit
 """
 _BLOCKS_IN_SEGMENT: Final = """
 SELECT blocks.number, offset, length FROM loads
@@ -285,6 +297,25 @@ class Queries:
         rows = self._db.execute(sql, {"before": before, "retained": retained, "limit": limit})
         return sorted(BlockId(row[0]) for row in rows)
 
+    def removed_by(
+        self, owner: OwnerId, now: float, *, binned_before: float | None, retention_time: float, limit: int
+    ) -> list[BlockId]:
+        """Return up to `limit` blocks that only one owner has claimed, and that nothing keeps at the Unix time `now`.
+
+        They must have gone to the bin by `binned_before`, unless that is None, and any retention must have ended by
+        `retention_time`. Catalog pages are left out.
+        """
+        sql = _REMOVED_BY_OWNER.format(_UNCLAIMED if binned_before is None else _BINNED_BEFORE)
+        times = {"now": now, "before": binned_before, "retention_time": retention_time}
+        return sorted(BlockId(row[0]) for row in self._db.execute(sql, {"owner": owner, "limit": limit, **times}))
+
+    def size_retained_between(self, earlier: float, now: float) -> int:
+        """Return the bytes of the blocks that nothing keeps at the Unix time `now`, but a retention at `earlier`."""
+        sql = f"""SELECT coalesce(sum(length), 0) FROM ({_UNCLAIMED}) CROSS JOIN blocks USING (number)
+            WHERE blocks.segment <> 0 AND {is_covered("retain_until > :earlier")} AND NOT {_KEPT}"""
+        ((size,),) = self._db.execute(sql, {"earlier": earlier, "now": now})
+        return int(size)
+
     def in_bin(self, blocks: Sequence[BlockId]) -> list[tuple[BlockId, int]]:
         """Return the given blocks that are in the bin, each with the Unix time at which it was moved there."""
         return self._times(blocks, "SELECT number, since FROM {asked} CROSS JOIN bin ON number = asked.value")
@@ -346,9 +377,8 @@ class Queries:
         Blocks that are unprotected at the Unix time `now`, but not in the bin yet, count as added now.
         """
         sql = f"""SELECT owners.id, sum(length), max(since) FROM (
-                SELECT DISTINCT items.owner AS owner, number, length, coalesce(since, :now) AS since FROM (
-                    SELECT number FROM bin UNION SELECT number FROM candidates CROSS JOIN cover USING (item)
-                ) CROSS JOIN blocks USING (number) CROSS JOIN cover USING (number) CROSS JOIN items USING (item)
+                SELECT DISTINCT items.owner AS owner, number, length, coalesce(since, :now) AS since FROM ({_UNCLAIMED})
+                CROSS JOIN blocks USING (number) CROSS JOIN cover USING (number) CROSS JOIN items USING (item)
                 LEFT JOIN bin USING (number) WHERE blocks.segment <> 0 AND NOT {_KEPT}
             ) CROSS JOIN owners USING (owner) GROUP BY owner ORDER BY 2 DESC"""
         return [(OwnerId(owner), size, since) for owner, size, since in self._db.execute(sql, {"now": now})]

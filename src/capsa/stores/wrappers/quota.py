@@ -73,6 +73,11 @@ class SpaceGuard(StoreWrapper):
         """Return the disk's free bytes at the last measurement."""
         return self._free
 
+    @property
+    def total(self) -> int:
+        """Return the disk's size in bytes."""
+        return self._total
+
     def margin_size(self, margin: Margin) -> int:
         """Return a margin in bytes for this disk."""
         return margin.size_on(self._total)

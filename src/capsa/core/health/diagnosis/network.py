@@ -17,7 +17,8 @@ from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.upgrades import UPGRADE_HINT, describe_outdated
 from capsa.core.quorum.faults import advise_on_missing_quorum
-from capsa.core.text.quantities import count_of
+from capsa.core.store.free_space import is_bin_filling_disk
+from capsa.core.text.quantities import count_of, show_size
 
 _ADDRESSES = "addresses"
 _PEERS = "peers"
@@ -277,12 +278,6 @@ def check_membership(
 
 def check_node(status: StatusReply, *, refusal: str, now: float, can_go_alone: bool = False) -> list[Finding]:
     """Run all health checks on the node's status report, except for those about the copies of files."""
-    full = Finding(
-        "space",
-        Level.ERROR,
-        "This computer's disk is full: nothing new is stored on it.",
-        "Free some disk space." + SEE_USAGE,
-    )
     forks = max(0, status.forks - status.joining)
     return [
         check_membership(
@@ -293,7 +288,7 @@ def check_node(status: StatusReply, *, refusal: str, now: float, can_go_alone: b
             can_go_alone=can_go_alone,
         ),
         check_failure(status.failure, status.bucket.remedy if status.bucket else ""),
-        *([full] if status.full else []),
+        *_check_space(status),
         check_damage(status.damaged, is_in_bucket=status.bucket is not None),
         *check_holders([one.name or format_id(one.node)[:12] for one in status.distrusted], missed=status.missed),
         *check_stalled([one.name or format_id(one.node)[:12] for one in status.stalled]),
@@ -304,6 +299,25 @@ def check_node(status: StatusReply, *, refusal: str, now: float, can_go_alone: b
         *check_flooding(status.flooding),
         *check_copies_of_home(joining=status.joining, joined=status.joined, now=now),
     ]
+
+
+def _check_space(status: StatusReply) -> list[Finding]:
+    """Report a full disk, and a bin that is about to fill the disk."""
+    disk, binned = status.disk, status.binned_size
+    is_bin_large = disk is not None and is_bin_filling_disk(binned, free=disk.free, disk_size=disk.size)
+    free_bin = advise(
+        "`capsa bin empty` frees that space now, and a lower 'bin_days' in capsa.toml frees it sooner from now on.",
+        web="To free that space, empty the bin under Disk space.",
+    )
+    if status.full:
+        full = "This computer's disk is full: nothing new is stored on it."
+        if is_bin_large:
+            return [Finding("space", Level.ERROR, f"{full} Its bin holds {show_size(binned)}.", free_bin + SEE_USAGE)]
+        return [Finding("space", Level.ERROR, full, "Free some disk space." + SEE_USAGE)]
+    if disk is not None and is_bin_large:
+        message = f"This computer's bin holds {show_size(binned)}, and only {show_size(disk.free)} of its disk is free."
+        return [Finding("bin", Level.WARNING, message, free_bin)]
+    return []
 
 
 def check_damage(damaged: int, *, is_in_bucket: bool = False) -> Finding:

@@ -68,7 +68,7 @@ from capsa.api.targets.listing import ask_targets
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, overlap, prefix_spellings, spellings, typed_new_path, usual
 from capsa.core.files.restore_paths import Selection
-from capsa.core.health.space import SEE_USAGE, describe_shortfall
+from capsa.core.health.space import HOW_DATES_ARE_CONFIRMED, SEE_USAGE, describe_shortfall
 from capsa.core.text.quantities import count_of, join, show_seconds, show_size
 from capsa.core.text.times import (
     SECOND_WIDTH,
@@ -119,7 +119,7 @@ EXPLANATION: Final = (
     "'bin empty' permanently deletes the contents of the bin on this computer, including other members' removed files "
     "and the remains of interrupted uploads. It lists the removed files that no other computer has, and at a terminal "
     "it asks for confirmation unless you give --yes. Other computers keep their copies, so you may still be able to "
-    "restore from them. Stored and retained files are not touched.\n\n"
+    "restore from them. Stored and retained files, and running uploads, are not touched.\n\n"
     "'bin empty --target' frees space on a target now, without waiting for the period of its bin. It permanently "
     "deletes this computer's removed files, earlier versions and forgotten snapshots from the target, and updates the "
     "target. It says what would be lost, and needs a yes at a terminal or --yes. It deletes nothing during a mass "
@@ -452,10 +452,15 @@ def _report_emptied(screen: Screen, targets: list[str], emptied: EmptiedBin, *, 
         screen.note(
             f"Also deleted {show_size(emptied.unfinished)} left by unfinished puts. If repeated, they start again."
         )
-    if emptied.left:
+    if emptied.retained:
         screen.note(
-            f"{count_of(emptied.left, 'block')} still in the bin: the node continues to delete them, or waits until "
-            "other members confirm its clock."
+            f"{show_size(emptied.retained)} of removed files were retained, and stay until the end of their retention "
+            f"is confirmed. {HOW_DATES_ARE_CONFIRMED}"
+        )
+    elif emptied.left:
+        screen.note(
+            f"{count_of(emptied.left, 'block')} still in the bin: the node continues to delete them, unless a running "
+            "upload relies on them."
         )
     screen.note(f"Other computers{' and targets' if targets else ''} keep removed files in their own bins.")
 
@@ -476,7 +481,7 @@ def _losses(emptied: EmptiedBin, targets: list[str]) -> list[str]:
 
 def _sum_up(emptied: EmptiedBin) -> str:
     if not emptied.blocks and not emptied.freed:
-        return "Nothing in the bin could be deleted yet." if emptied.left else "The bin was empty."
+        return "Nothing in the bin could be deleted yet." if emptied.left or emptied.retained else "The bin was empty."
     what = f"Deleted {count_of(emptied.blocks, 'block')}, {show_size(emptied.bytes)}"
     if not emptied.freed:
         return f"{what}; the disk space is freed later, when more data is deleted."

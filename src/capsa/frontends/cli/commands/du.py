@@ -17,6 +17,8 @@ stated otherwise:
 - `missing`: The size of the copies that still have to be sent.
 - `binned`: The space that emptying this computer's bin would free.
 - `compactable`: The space that [`compact`](#compact) would free in each copy. It is 0 if you give a `PREFIX`.
+- `room`: On a server in a cluster, how much more the cluster can store: `size`, `copies`, the number of `servers` that
+  were counted, and the names of the `unmeasured[]` ones. Otherwise it is left out.
 - `space[]`: The rankings: `place` (`computer`, `target` or `holders`), `names[]`, `short`, and
   `items[{use, name, size, remedies[{action, arguments}]}]`.
 
@@ -32,9 +34,9 @@ from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.search.usage import DiskUsage, measure
+from capsa.api.search.usage import ClusterRoom, DiskUsage, measure
 from capsa.api.space.report import rank_space
-from capsa.core.text.quantities import parse_count, show_size
+from capsa.core.text.quantities import count_of, join, parse_count, show_size
 from capsa.frontends.cli.options import add_passphrase_options
 from capsa.frontends.cli.output import Screen, safe_line
 from capsa.frontends.cli.space import ranking_as_json, ranking_as_lines
@@ -46,7 +48,8 @@ EXPLANATION: Final = (
     "are deduplicated, but each one is counted in its own folder. Without PREFIX, the command also shows the space "
     "that is actually used, including snapshots and the bin, as 'capsa balance' reports it. It then lists the "
     "largest things that can be freed, each with the command that frees it. If this computer, a target or another "
-    "member is short of space, it lists what takes the space there."
+    "member is short of space, it lists what takes the space there. On a server in a cluster, the command also shows "
+    "how much more the cluster can store."
 )
 EXAMPLES: Final = (
     ("capsa du", "show what takes the most space, and how to free it"),
@@ -80,11 +83,12 @@ async def main(options: Namespace, screen: Screen) -> None:
             "estimated": usage.estimated,
             "space": [ranking_as_json(one) for one in rankings],
             **({"targets": usage.targets} if usage.targets else {}),
+            **({"room": usage.room} if usage.room else {}),
         }
     )
     advice = (line for one in rankings for line in ranking_as_lines(one))
     screen.result("\n".join([*_folders_as_lines(usage), ""]))
-    screen.report("\n".join([*_places_as_lines(usage), *advice]))
+    screen.report("\n".join([*_places_as_lines(usage), *_room_as_lines(usage.room), *advice]))
 
 
 def _folders_as_lines(usage: DiskUsage) -> list[str]:
@@ -109,3 +113,13 @@ def _places_as_lines(usage: DiskUsage) -> list[str]:
     others.append((usage.missing, "of copies are still to be sent"))
     places = [(usage.here, "on this computer"), *((size, place) for size, place in others if size)]
     return [heading, *(f"{show_size(size):>10}  {place}" for size, place in places)]
+
+
+def _room_as_lines(room: ClusterRoom | None) -> list[str]:
+    if room is None:
+        return []
+    copies, servers = count_of(room.copies, "copy", "copies"), count_of(room.servers, "server")
+    line = f"The cluster can store about {show_size(room.size)} more, with {copies} on {servers}."
+    if room.unmeasured:
+        line += f" The space of {safe_line(join(room.unmeasured))} is unknown, and not counted."
+    return [line]

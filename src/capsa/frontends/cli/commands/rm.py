@@ -27,7 +27,8 @@ from capsa.frontends.cli.start import connect_command
 
 EXPLANATION: Final = (
     "Removed files are moved to the bin. They no longer appear in 'capsa ls' and cannot be fetched, but 'capsa bin "
-    "restore' can restore them for 30 days, unless the bin is emptied. Their space is freed after that time. The "
+    "restore' can restore them for 30 days (the setting 'bin_days'), unless the bin is emptied. Their space is freed "
+    "after that time. The "
     "nodes that hold copies learn of the removal as soon as one other member is online. Identical content under other "
     "paths is not affected.\n\n"
     "Files that were stored with --retain cannot be removed until their retention period ends. With -r or several "

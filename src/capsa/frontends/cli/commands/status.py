@@ -20,7 +20,7 @@ and these fields:
 - `targets`: The targets, in the form of [`target list`](#target).
 - `paused_until`: When the [manual pause](health.md#the-manual-pause) of outgoing copies ends, or null.
 - `pause_reason`: The cause of an [automatic pause](health.md#the-automatic-pause): `metered`, `battery`, or null.
-- `bin_days`: For how many days this computer keeps removed files.
+- `bin_days`: For how many days this computer keeps your removed files.
 - `shortest_bin_days`: The lowest `bin_days` among the computers that hold your files, or null.
 - `left`: Whether this computer has left the network.
 - `offline[{node, name, seen, blocks, away_until}]`: The offline computers that hold copies of this computer's files.
@@ -64,7 +64,7 @@ from capsa.api.results import KeptFolder, KeysState, NamedNode, WatchedFolder, m
 from capsa.core.health.diagnosis.network import check_router, describe_copies, has_misplaced_files
 from capsa.core.health.sentences import SYNC_ADVICE
 from capsa.core.schedule import describe_slower
-from capsa.core.text.quantities import count_of, show_seconds, show_size
+from capsa.core.text.quantities import count_of, join, show_seconds, show_size
 from capsa.core.text.times import moment, rfc3339, tell_time
 from capsa.frontends.cli.commands.peers import note_stopped_node
 from capsa.frontends.cli.drawing.terminal import columns_of
@@ -141,7 +141,7 @@ def status_lines(report: StatusReport, width: int, *, with_network: bool = True)
         ("paused", f"sends no copies until {tell_time(now, status.paused_until)}" if status.paused_until else ""),
         ("repair", _repair(status.repair)),
         ("bin", _bin(report.care)),
-        ("recovery", _bin_period(status.shortest_bin_days)),
+        ("recovery", _bin_period(report)),
         ("checked", _scrub(report.care, now) if with_network or report.care.scrub_since else ""),
         ("peers", f"{peers.alive} alive, {peers.suspect} suspect, {peers.gone} gone"),
         ("reachable", _reachable(status)),
@@ -265,8 +265,14 @@ def _bin(care: NodeMaintenance) -> str:
     return f"{show_size(care.binned_size)} of removed files or outdated metadata{held}"
 
 
-def _bin_period(days: int | None) -> str:
-    return f"removed files can be restored for {count_of(days, 'day')}" if days else ""
+def _bin_period(report: StatusReport) -> str:
+    """Say for how long removed files can be restored, and from which computers they cannot."""
+    without_bin = ["this computer"] * (report.status.bin_days == 0) + [*map(safe_line, report.holders_without_bin)]
+    days = report.shortest_bin_days
+    if not without_bin:
+        return f"removed files can be restored for {count_of(days, 'day')}" if days else ""
+    elsewhere = f"; other computers keep their copies for {count_of(days, 'day')}" if days else ""
+    return f"your removed files cannot be restored from {join(without_bin)}, where bin_days is 0{elsewhere}"
 
 
 def _scrub(care: NodeMaintenance, now: datetime) -> str:

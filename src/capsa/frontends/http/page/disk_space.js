@@ -21,9 +21,11 @@ const USES = {
   current: { label: "Exclude files …", work: ({ name }) => chooseExclusions(name) },
   pinned: { label: "Acknowledge …", work: acknowledgeChange, note: "Many files have changed or are gone. They can be deleted once you have acknowledged that this was intended." },
   protected: { label: "Forget snapshots …", work: ({ name }, place) => forgetSnapshots(name, place), note: "Retained and shared files stay, even if you forget their snapshots." },
+  concurrent: { label: "Open Files", link: "#/files/", note: "You can remove such versions one by one." },
   "local-copy": { label: "Delete …", work: deleteLocalCopy, note: "The backup also has a copy in another place." },
   packs: { label: "Compact …", work: (_item, place) => compactPacks(place), note: "Compacting needs some free space. If the disk is full, free something else first." },
   bin: { label: "Empty the bin …", work: (_item, place) => emptyBin(place) },
+  "ended-retention": { label: "Empty the bin …", work: (_item, place) => emptyBin(place), note: "They can be deleted once other computers have confirmed the date or, on a lone computer, after two days." },
   "target-bin": { label: "Empty the bin …", work: (_item, place) => emptyBin(place) },
   member: { label: "Open Settings", link: "#/settings/", note: "If you give the others less space, their copies move to other members." },
 };
