@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, cast
+from weakref import WeakKeyDictionary
 
 from capsa.advice import advise
 from capsa.client.change_gate import ChangeGate
@@ -16,13 +17,16 @@ from capsa.client.waits import WaitWatcher
 from capsa.core.batches import unpack
 from capsa.core.catalog.chains import TellChain
 from capsa.core.catalog.entries import Entry
+from capsa.core.catalog.heads import Head, SeenHead
+from capsa.core.catalog.pages import PageRef
+from capsa.core.claims import is_page_claim
 from capsa.core.control.catalog import DescribeDevice, Gather, Gathered
 from capsa.core.control.commands import COMMIT_REQUESTS, Fetch, FetchSeveral, Heads, PairSession
 from capsa.core.control.packs import CheckFormats
 from capsa.core.control.status import DescribeStanding
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import OwnerKeys
-from capsa.core.messages import GotSeveral, Message, Request
+from capsa.core.messages import LIST_MAX, GotSeveral, Message, Request
 from capsa.core.quorum.requirement import Caller
 from capsa.errors import DeadlineError, LostConnectionError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply
@@ -91,6 +95,15 @@ class ControlClient:
         """On whose behalf this connection reads and changes the catalog."""
         self.recording = asyncio.Lock()
         """Serialises the catalog transactions on this connection, which the node's own lock cannot tell apart."""
+        self._readers = WeakKeyDictionary[object, Sequence[SeenHead]]()
+
+    def note_reader(self, reader: object, heads: Iterable[Head]) -> None:
+        """Have the nodes keep the pages of the given heads for as long as the object `reader` exists."""
+        self._readers[reader] = [SeenHead(head.device, head.sequence) for head in heads]
+
+    def heads_in_use(self) -> tuple[SeenHead, ...]:
+        """Return the heads whose trees are being read, which each request for heads reports. The oldest come first."""
+        return tuple(dict.fromkeys(head for heads in self._readers.values() for head in heads))[:LIST_MAX]
 
     async def ask[R: Message](self, message: Request[R], payload: Sequence[Buffer] = ()) -> R:
         """Send a request to the node, and return its reply or raise its error.
@@ -125,13 +138,27 @@ class ControlClient:
         fetch = partial(self._fetch, Fetch(block, keep, size, skips_gone))
         return await (fetch() if keep else self._packs.fetch(block, fetch))
 
+    async def fetch_page(self, page: PageRef) -> memoryview:
+        """Return the block of a tree's page, which the node caches so that the tree can be read offline."""
+        return await self._fetch(Fetch(page.id, keep=True, claim=page.claim if is_page_claim(page.claim) else None))
+
     async def _fetch(self, request: Fetch) -> memoryview:
         return (await self.outages.repeat(partial(self.call, request)))[1]
 
     async def gather_blocks(self, blocks: Iterable[bytes]) -> Gathered:
         """Have the node download and cache small blocks that it lacks; the reply lists those that it did not get."""
-        request = partial(self.ask, Gather(tuple(blocks)))
-        return await self.outages.repeat(request, lambda reply: bool(reply.missing) and not reply.lost)
+        return await self._gather(Gather(tuple(blocks)))
+
+    async def gather_pages(self, pages: Sequence[PageRef]) -> Gathered:
+        """Like `gather_blocks`, for pages of a tree. The node keeps catalog pages only until they are replaced."""
+        claims = tuple(page.claim for page in pages)
+        is_catalog = all(map(is_page_claim, claims))
+        return await self._gather(Gather(tuple(page.id for page in pages), claims if is_catalog else ()))
+
+    async def _gather(self, request: Gather) -> Gathered:
+        return await self.outages.repeat(
+            partial(self.ask, request), lambda reply: bool(reply.missing) and not reply.lost
+        )
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
         """Fetch small blocks in one request; return those that are available, verified, and fit into the reply."""
@@ -240,6 +267,9 @@ class ControlClient:
                 except UnreachableError as error:
                     self._silent_at = loop.time()
                     raise _silent() from error
+                if in_use := self.heads_in_use():
+                    # A node that was restarted knows nothing of what this command reads.
+                    await self._session.call(Heads(may_be_stale=True, in_use=in_use), timeout=ANSWER_SECONDS)
             return self._session
 
 

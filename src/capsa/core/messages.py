@@ -20,6 +20,8 @@ from msgspec import Meta
 from capsa.advice import Advice
 from capsa.errors import CapsaError, from_wire
 
+KEPT_HEADS_MAX = 16 * 1024
+"""The most old heads of one device that a node lists. A device that writes all the time has about 5,000."""
 LIST_MAX = 1024
 BODY_SIZE_MAX = 1024 * 1024
 ROUTE_MAX = 8
@@ -612,6 +614,29 @@ class OldHeads(Message, frozen=True, array_like=True):
     """Whether `thinned` is complete. Release 0.6.0 thins without a record, and so do targets."""
     missed: Annotated[tuple[ThinnedHeads, ...], Meta(max_length=LIST_MAX)] = ()
     """The heads that may have been signed before the requested time, but arrived later or never."""
+
+
+class GetKeptHeads(Request["KeptHeads"], frozen=True, array_like=True):
+    """Ask a node which catalog heads of a device it keeps, before replaced pages of that catalog are deleted.
+
+    `tag` is the beginning of the device's id (`capsa.core.catalog.page_lifetimes`).
+    """
+
+    code = 88
+    owner: Id
+    tag: Annotated[bytes, Meta(min_length=3, max_length=3)]
+
+
+class KeptHeads(Message, frozen=True, array_like=True):
+    """The reply to `GetKeptHeads`: the sequence numbers of the heads whose trees must stay readable."""
+
+    code = 89
+    in_use: Annotated[tuple[Count, ...], Meta(max_length=LIST_MAX)]
+    """The newest heads, those on which readers may fall back, and those that the node's commands are reading."""
+    history: Annotated[tuple[Count, ...], Meta(max_length=KEPT_HEADS_MAX)]
+    """The heads that the node keeps for restores of an earlier time."""
+    all_from: Count | None = None
+    """If given, the head with this number and all later ones count as in use too."""
 
 
 class GetSums(Request["Sums"], frozen=True, array_like=True):

@@ -23,6 +23,7 @@ from capsa.node.store.outages import follow_outages
 from capsa.node.store.owner_limits import Balances, OwnerLimits
 from capsa.node.store.page_allowance import PageAllowance
 from capsa.node.store.refill import Refiller
+from capsa.node.store.replaced_pages import ReplacedPages
 from capsa.node.store.scrubber import Scrubber
 from capsa.runtime import concurrently, loop_time
 
@@ -59,6 +60,8 @@ class Maintenance(Component):
         self._bucket = context.storage.bucket
         self._peers = peers
         self.collector = Collector(context, peers, self.active_puts, self.former_members)
+        self.replaced_pages = ReplacedPages(context, peers, self.collector)
+        replication.releases.on_stored = self.replaced_pages.note_release
         wanted = replication.offloader.without_unneeded
         self._repairer = repairer = BlockRepairer(context, replication.fetcher, replication.pause, wanted)
         self.scrubber = Scrubber(context, found=repairer.wake)
@@ -66,7 +69,7 @@ class Maintenance(Component):
 
     async def run(self) -> None:
         """Maintain the store until cancelled."""
-        jobs = (self.collector, self.scrubber, self._repairer, self.refiller)
+        jobs = (self.collector, self.replaced_pages, self.scrubber, self._repairer, self.refiller)
         running = [*(job.run() for job in jobs), self._tell_of_losses()]
         if (bucket := self._bucket) is not None:
             running.append(follow_outages(lambda: bucket.outage, self._peers.pool))
@@ -95,6 +98,7 @@ class Maintenance(Component):
         # A release cannot wait for the daily round, because the bin's period starts only when blocks enter the bin.
         if (is_daily or self._storage.released.is_set()) and await self._may_collect():
             self._storage.released.clear()
+            await self.replaced_pages.collect()
             is_collected = await self.collector.collect(discarding=is_daily)
             if await self.collector.delete_own_removed() or is_daily:
                 await self.collector.compact_all()

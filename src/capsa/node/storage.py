@@ -14,6 +14,7 @@ from capsa.core.members.roster import Roster
 from capsa.core.messages import PAYLOAD_SIZE_MAX
 from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
+from capsa.node.heads_in_use import HeadsInUse
 from capsa.node.settings import NodeConfig
 from capsa.node.state.network_change import check_network
 from capsa.node.state.pieces import PieceTable
@@ -69,6 +70,7 @@ class Storage:
         """Whether the store had no block when it was opened."""
         self.released = asyncio.Event()
         """Set when a claim has been released, to wake the garbage collector."""
+        self.heads_in_use = HeadsInUse()
         self.offloading = asyncio.Lock()
         """The lock that keeps the deletion of offloaded blocks from racing with the recording of a local copy."""
 

@@ -442,6 +442,14 @@ class SegmentStore:
         """
         return await self._read(self._reading.index.coverage.released_claims, owner, after, limit, has_part=has_part)
 
+    async def claims_with_blocks(self, owner: OwnerId, claims: Sequence[ClaimId]) -> set[ClaimId]:
+        """Return those of an owner's given claims that cover a stored block, or under which a block is pending."""
+        return await self._read(self._reading.index.coverage.claims_with_blocks, owner, claims)
+
+    async def blocks_only_of(self, owner: OwnerId, claims: Sequence[ClaimId]) -> list[BlockId]:
+        """Return the stored blocks that one of an owner's given released claims covers, and nothing else refers to."""
+        return await self._read(self._reading.index.coverage.blocks_only_of, owner, claims)
+
     async def claimants(self, claim: ClaimId | None = None) -> list[OwnerId]:
         """Return the owners of all stored claims, released or not, or only the owners of the given claim."""
         return await self._read(self._reading.index.coverage.claimants, claim)

@@ -114,7 +114,7 @@ class CatalogView:
             return self._link.gaps.pruned[ref.id]
         page = self._pages.get(ref.id) if self._lasting is None else self._lasting.get(ref.id)
         if page is None:
-            page = self._opened(open_page(ref, self.made.get(ref.id) or await self._read(ref.id)))
+            page = self._opened(open_page(ref, self.made.get(ref.id) or await self._read(ref)))
             self._remember(ref.id, page)
         if isinstance(page, Inner) and page.height == 1:
             self._row = page
@@ -128,25 +128,27 @@ class CatalogView:
             del self._pages[next(iter(self._pages))]
         self._pages[block] = page
 
-    async def _read(self, block: BlockId) -> memoryview:
+    async def _read(self, ref: PageRef) -> memoryview:
         """Fetch the encrypted block of a page. Compressed leaves are small, so sequential reads fetch many ahead."""
+        block = ref.id
         if block not in self._ahead and self._row is not None and self._in_a_row:
             ids = [child.page.id for child in self._row.items]
             if block in ids[1:] and ids[(place := ids.index(block)) - 1] == self._in_a_row:
-                self._ahead = await self._fetch_ahead(ids[place : place + _READ_AHEAD])
-        found = self._ahead.pop(block, None) or await self._fetch(block)
+                self._ahead = await self._fetch_ahead(
+                    [one.page for one in self._row.items[place : place + _READ_AHEAD]]
+                )
+        found = self._ahead.pop(block, None) or await self._fetch(ref)
         self._in_a_row = block if found[0] == SUITE_COMPRESSED else None
         return found
 
-    async def _fetch_ahead(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
+    async def _fetch_ahead(self, pages: Sequence[PageRef]) -> dict[BlockId, memoryview]:
         # The local node keeps the pages, so that the catalog can be read offline.
-        await self._link.gather_blocks(blocks)
-        return await self._link.fetch_several(blocks)
+        await self._link.gather_pages(pages)
+        return await self._link.fetch_several([page.id for page in pages])
 
-    async def _fetch(self, block: BlockId) -> memoryview:
+    async def _fetch(self, ref: PageRef) -> memoryview:
         try:
-            # Keep the pages of the owner's other devices locally, so that the catalog can be read offline.
-            return await self._link.fetch(block, keep=True)
+            return await self._link.fetch_page(ref)
         except NotFoundError, UnreachableError:
             self._link.gaps.mark_for_recheck()
             raise

@@ -121,6 +121,7 @@ class CurrentContents(CatalogView):
         super().__init__(
             link, {device: open_root(head, owner.keys) for device, head in self.newest.items()}, lasting=lasting
         )
+        link.note_reader(self, self.heads)
         self.entries = sum(head.entries for head in self.newest.values())
         self.lamport = max((head.lamport for head in self.newest.values()), default=0)
         self.branches: dict[Head, Branch] = {}
@@ -150,6 +151,7 @@ class CurrentContents(CatalogView):
         self.lost_catalogs: list[LostCatalog] = []
         """The catalogs of revoked devices that have lost their head or pages, unless the owner acknowledged that."""
         self._acknowledged_losses: list[LostCatalog] = []
+        self._fallbacks: list[Head] = []
 
     @property
     def all_heads(self) -> list[Head]:
@@ -228,9 +230,9 @@ class CurrentContents(CatalogView):
             self._link.gaps.note(Gap(device, reply.name, reply.revoked))
         return not reply.own
 
-    async def _fetch(self, block: BlockId) -> memoryview:
+    async def _fetch(self, ref: PageRef) -> memoryview:
         try:
-            return await super()._fetch(block)
+            return await super()._fetch(ref)
         except NotFoundError as error:
             raise CatalogLostError(error) from None
 
@@ -280,6 +282,8 @@ class CurrentContents(CatalogView):
         self.roots[head.device] = left
         remains = self.remains[head.device] = {head: left} if left else {}
         earlier = [Head.parse(signed, self.owner.network) for signed in reply.earlier]
+        self._fallbacks += earlier
+        self._link.note_reader(self, (*self.heads, *self._fallbacks))
         apart = takewhile(lambda one: one.digest not in reply.merged, earlier)
         trees = [(one, root) for one in apart if (root := self.root_of(one)) is not None]
         missing = missing | await self._gather([root for _, root in trees])
@@ -321,8 +325,8 @@ class CurrentContents(CatalogView):
         while unchecked := log.unchecked((ref.id for ref in level), now):
             checked |= unchecked
             level = {ref: may_be_inner for ref, may_be_inner in level.items() if ref.id in unchecked}
-            for some in batched(list(dict.fromkeys(ref.id for ref in level)), LIST_MAX):
-                reply = await self._link.gather_blocks(some)
+            for some in batched({ref.id: ref for ref in level}.values(), LIST_MAX):
+                reply = await self._link.gather_pages(some)
                 missing |= dict.fromkeys(map(BlockId, reply.missing), reply.lost)
             below: dict[PageRef, bool] = {}
             for ref in (ref for ref, may_be_inner in level.items() if may_be_inner and ref.id not in missing):
@@ -413,7 +417,9 @@ async def ask_heads(
     """
     heads: list[bytes] = []
     while True:
-        reply = await link.ask(Heads(last, may_be_stale, link.caller if caller is None else caller))
+        reply = await link.ask(
+            Heads(last, may_be_stale, link.caller if caller is None else caller, link.heads_in_use())
+        )
         heads += reply.heads
         link.gaps.note_heads(reply)
         if not reply.last:

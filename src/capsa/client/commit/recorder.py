@@ -26,10 +26,11 @@ from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, VersionEntry
 from capsa.core.catalog.folds import MERGES_MAX, MergeProgress, seen_by
 from capsa.core.catalog.heads import Head, make_head
 from capsa.core.catalog.histories import HistoryItem, RetainedError
+from capsa.core.catalog.page_lifetimes import page_claims
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.removals import CapRoot, Marker, Tombstone, VersionVector, tombstones_in
 from capsa.core.catalog.update import Update, insert
-from capsa.core.claims import RELEASE_CLAIMS_MAX, make_release, page_claim
+from capsa.core.claims import RELEASE_CLAIMS_MAX, make_release
 from capsa.core.control.commands import (
     RELEASES_MAX,
     CancelRelease,
@@ -249,7 +250,7 @@ class Recorder:
 
     @asynccontextmanager
     async def _locked(self, request: TakeHeadLock) -> AsyncIterator[HeldLock]:
-        taken, _, session = await self.link.call(request)
+        taken, _, session = await self.link.call(replace(request, in_use=self.link.heads_in_use()))
         try:
             heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
             before = await CurrentContents(self.link, self.owner, heads, self._pages).read(taken.missing)
@@ -613,7 +614,7 @@ class CatalogTransaction:
                 entries,
                 taken=[*self._copied, *(entry for share in shares for entry in share.entries)],
                 secret=owner.keys.convergence,
-                new_claim=lambda: page_claim(recorder.new_claim()),
+                new_claim=page_claims(recorder.new_claim(), self.chain, self._taken.sequence).__next__,
                 compact=await recorder.may_pack(),
             )
             try:

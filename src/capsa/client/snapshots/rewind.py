@@ -26,7 +26,15 @@ from capsa.core.control.catalog import FindOldHeads, FindReleased
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, OldHeads
 from capsa.core.text.times import rfc3339, show_moment
-from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, RefusedError, UnreachableError
+from capsa.errors import (
+    CapsaError,
+    FormatError,
+    IntegrityError,
+    LostConnectionError,
+    NotFoundError,
+    RefusedError,
+    UnreachableError,
+)
 
 _SEARCH_ROUNDS_MAX: Final = 16
 """How many times are tried in the search for one that can be restored, before the start or end of the day is taken."""
@@ -51,6 +59,7 @@ class PastContents(CatalogView):
 
     def __init__(self, link: ControlClient, heads: Sequence[Head], dropped_since: int = 0) -> None:
         super().__init__(link, {})
+        link.note_reader(self, heads)
         self.heads = heads
         """The last few catalog heads of each device before the chosen time, as far as nodes have kept them."""
         self.dropped_since = dropped_since
@@ -71,11 +80,7 @@ async def read_past(
             "The running node is an older version of capsa, which cannot tell whether the state of that time is kept.",
             advise("Run `capsa restart`, and try again."),
         )
-    if reply.thinned:
-        earlier = await find_restorable_time(link, int(before) - 1, nodes, later=False)
-        later = await find_restorable_time(link, int(before) - 1, nodes, later=True)
-        has_earlier = bool((await _ask_old_heads(link, earlier + 1, nodes)).heads)
-        raise ThinnedOutError([earlier, later] if has_earlier else [later])
+    await _check_not_thinned(link, reply, int(before), nodes)
     if not reply.heads:
         raise NotFoundError(
             "No computer that answers knows what you had stored at that time.",
@@ -84,33 +89,53 @@ async def read_past(
             else "Ask the others to switch their computers on.",
         )
     past = PastContents(link, [Head.parse(signed, owner.network) for signed in reply.heads], reply.dropped_since)
-    lacking = list[NodeId]()
+    lacking, gone = list[NodeId](), list[bytes]()
     for heads in by_device(past.heads):
         for head in heads:
-            if await _fetch_pages(link, owner, head):
+            if (failure := await _fetch_pages(link, owner, head)) is None:
                 past.roots[head.device] = open_root(head, owner.keys)
                 break
+            if isinstance(failure, NotFoundError):
+                gone.append(head.digest)
             if head is heads[0]:
                 lacking.append(head.device)
+    if gone:
+        # A node that was offline may have kept a head which the others have thinned out, together with its pages.
+        await _check_not_thinned(link, await _ask_old_heads(link, int(before), nodes, gone), int(before), nodes, gone)
     return past, lacking
 
 
-async def find_restorable_time(link: ControlClient, time: int, nodes: Sequence[NodeId], *, later: bool) -> int:
+async def _check_not_thinned(
+    link: ControlClient, reply: OldHeads, before: int, nodes: Sequence[NodeId], without: Sequence[bytes] = ()
+) -> None:
+    """Raise `ThinnedOutError` if a reply says that the heads before a Unix time were thinned out."""
+    if reply.thinned:
+        earlier = await find_restorable_time(link, before - 1, nodes, later=False, without=without)
+        later = await find_restorable_time(link, before - 1, nodes, later=True, without=without)
+        has_earlier = bool((await _ask_old_heads(link, earlier + 1, nodes, without)).heads)
+        raise ThinnedOutError([earlier, later] if has_earlier else [later])
+
+
+async def find_restorable_time(
+    link: ControlClient, time: int, nodes: Sequence[NodeId], *, later: bool, without: Sequence[bytes] = ()
+) -> int:
     """Return the nearest Unix time, from `time` on or back, for whose state no thinned catalog head is needed.
 
     A time includes the heads that arrived during its second. Each device and each node has its own thinned periods,
-    which may overlap.
+    which may overlap. `without` has the digests of heads that cannot be read.
     """
     day = time - time % LONGEST_STEP_SECONDS
     for _ in range(_SEARCH_ROUNDS_MAX):
-        if not (thinned := (await _ask_old_heads(link, time + 1, nodes)).thinned):
+        if not (thinned := (await _ask_old_heads(link, time + 1, nodes, without)).thinned):
             return time
         time = max(one.end for one in thinned) if later else min(one.start for one in thinned) - 1
     return day + LONGEST_STEP_SECONDS - 1 if later else day - 1
 
 
-async def _ask_old_heads(link: ControlClient, before: int, nodes: Sequence[NodeId]) -> OldHeads:
-    return await link.ask(FindOldHeads(max(0, before), tuple(nodes)))
+async def _ask_old_heads(
+    link: ControlClient, before: int, nodes: Sequence[NodeId], without: Sequence[bytes] = ()
+) -> OldHeads:
+    return await link.ask(FindOldHeads(max(0, before), tuple(nodes), tuple(without[:LIST_MAX])))
 
 
 def _show_time(time: int) -> str:
@@ -118,16 +143,16 @@ def _show_time(time: int) -> str:
     return f"{rfc3339(time)} ({show_moment(time, with_seconds=True)})"
 
 
-async def _fetch_pages(link: ControlClient, owner: Owner, head: Head) -> bool:
-    """Fetch all pages of a catalog head's tree to the local node, and return whether all were available."""
+async def _fetch_pages(link: ControlClient, owner: Owner, head: Head) -> CapsaError | None:
+    """Fetch all pages of a catalog head's tree to the local node. Return the error if a page is not available."""
     try:
         async for _, page in CatalogView(link, {head.device: open_root(head, owner.keys)}).pages():
             await link.fetch(page.id, keep=True)
     except LostConnectionError:
         raise
-    except FormatError, IntegrityError, NotFoundError, UnreachableError:
-        return False
-    return True
+    except (FormatError, IntegrityError, NotFoundError, UnreachableError) as error:
+        return error
+    return None
 
 
 async def find_released(link: ControlClient, claims: Iterable[ClaimId]) -> set[ClaimId]:

@@ -216,6 +216,12 @@ def make_head(
     return Head._of(envelope, encode_signed(envelope))
 
 
+def sequence_in(signed: bytes) -> int:
+    """Return the sequence number of a head that was verified before it was stored. Raises `FormatError`."""
+    body = decode_signed(signed).body
+    return decode(_Body, body, size_max=len(body), grows=True).sequence
+
+
 def open_root(head: Head, keys: OwnerKeys) -> PageRef | None:
     """Decrypt a head's reference to the catalog's root page; None if the catalog is empty.
 

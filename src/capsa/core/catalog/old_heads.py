@@ -35,6 +35,8 @@ LONGEST_STEP_SECONDS: Final = 86400
 _STEPS: Final = ((3600, 1), (86400, 60), (30 * 86400, 3600), (math.inf, LONGEST_STEP_SECONDS))
 """The thinning schedule as (age, interval) in seconds: up to that age, one catalog head is kept for each interval."""
 _BURST_AGE_SECONDS: Final = 120
+BURSTS_THINNED_SECONDS: Final = _BURST_AGE_SECONDS + 60
+"""The age from which `thin_bursts` has no further effect on a head."""
 _QUIET_SECONDS_MAX: Final = 4
 """In how many seconds of a minute a device's heads may arrive before the further ones count as a burst."""
 _BURST_STEP_SECONDS: Final = 20

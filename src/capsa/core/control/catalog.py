@@ -84,6 +84,8 @@ class Gather(Request["Gathered"], frozen=True, array_like=True):
 
     code = 185
     ids: Ids
+    claims: Claims16 = ()
+    """If the blocks are catalog pages, the claim on each. A cached copy ends with its claim."""
 
 
 class Gathered(Message, frozen=True, array_like=True):
@@ -212,6 +214,8 @@ class FindOldHeads(Request[OldHeads], frozen=True, array_like=True):
     code = 175
     before: Count
     nodes: Ids = ()
+    without: Ids = ()
+    """The digests of heads that are to count as not kept, because their pages are gone."""
 
 
 class CheckExpiredHeads(Request["ExpiredHeadsChecked"], frozen=True, array_like=True):

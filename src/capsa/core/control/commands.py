@@ -12,6 +12,7 @@ from typing import Annotated, Final
 from msgspec import Meta
 
 from capsa.core.catalog.folds import MERGES_MAX, MergeProgress
+from capsa.core.catalog.heads import SeenHead
 from capsa.core.control import (
     catalog,
 )
@@ -371,6 +372,8 @@ class Fetch(Request[Got], frozen=True, array_like=True):
     """
     skips_gone: bool = False
     """Whether to leave out the nodes that count as gone, instead of waiting for a dial to each."""
+    claim: Claim16 | None = None
+    """The claim on the block, if it is a catalog page to `keep`. The cached copy ends with that claim."""
 
 
 class FetchSeveral(Request[GotSeveral], frozen=True, array_like=True):
@@ -385,6 +388,9 @@ class FetchSeveral(Request[GotSeveral], frozen=True, array_like=True):
 # --- heads
 
 
+HeadsRead = Annotated[tuple[SeenHead, ...], Meta(max_length=LIST_MAX)]
+
+
 class Heads(Request["HeadsReply"], frozen=True, array_like=True):
     """Ask for the newest known catalog head of each of the owner's devices. `after` is the pagination cursor."""
 
@@ -393,6 +399,8 @@ class Heads(Request["HeadsReply"], frozen=True, array_like=True):
     may_be_stale: bool = False
     """Whether the node answers from what it knows, even if the request requires a quorum."""
     caller: Caller = Caller.OWNER
+    in_use: HeadsRead = ()
+    """The earlier heads whose trees the command still reads. Their pages are kept until it says otherwise."""
 
 
 class HeadsReply(Message, frozen=True, array_like=True):
@@ -424,6 +432,8 @@ class TakeHeadLock(Request["HeadLockTaken"], frozen=True, array_like=True):
     """How often this commit has failed with `OutbidError`."""
     is_rehearsal: bool = False
     """Whether the command only reads the catalog, so that the servers need not vote."""
+    in_use: HeadsRead = ()
+    """As in `Heads`."""
 
 
 class HeadLockTaken(Message, frozen=True, array_like=True):

@@ -12,12 +12,13 @@ from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Mapping, Sequence, Set
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from itertools import chain
+from types import MappingProxyType
 from weakref import WeakSet
 
 from capsa.core.batches import BlockBatch, batched, unpack
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
 from capsa.core.members.upgrades import advise_on_outdated
-from capsa.core.messages import PAYLOAD_SIZE_MAX, Find, Get, GetSeveral, GotSeveral
+from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Find, Get, GetSeveral, GotSeveral
 from capsa.core.text.quantities import join
 from capsa.core.wire.frames import SHORT_SIZE_MAX
 from capsa.errors import (
@@ -38,7 +39,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import PendingQuery
-from capsa.runtime import TaskGroup, flat_task_group
+from capsa.runtime import TaskGroup, flat_task_group, in_parallel
 from capsa.stores.base import BlockStore, take_up_to_size
 from capsa.suppression import suppress_and_log
 
@@ -61,6 +62,7 @@ NO_CLAIM = ClaimId(bytes(CLAIM_ID_SIZE))
 
 Such a block expires, unless a real claim (a request to keep blocks) on this node covers it.
 """
+_NO_CLAIMS: Mapping[BlockId, ClaimId] = MappingProxyType({})
 _log = logging.getLogger(__name__)
 
 
@@ -98,13 +100,19 @@ class Fetcher(Component):
         """
 
     async def fetch(
-        self, block: BlockId, *, keep: bool = False, size: int = 0, among: Container[NodeId] | None = None
+        self,
+        block: BlockId,
+        *,
+        keep: bool = False,
+        claim: ClaimId = NO_CLAIM,
+        size: int = 0,
+        among: Container[NodeId] | None = None,
     ) -> Buffer:
         """Return a block's content from the local store, or else from another node or a target.
 
         `among` restricts the nodes that are asked. If `keep` is true, a downloaded block is cached locally until it
-        expires as an unclaimed block. `size` is the block's approximate size, if known. A damaged local copy is
-        replaced.
+        expires as an unclaimed block, under the id of its `claim` if that is known. `size` is the block's
+        approximate size, if known. A damaged local copy is replaced.
 
         Raises `NotFoundError` if all nodes answered and none has the block, `UnreachableError` if a node that may have
         it could not be asked, and `DiskError` if the local copy cannot be read now and no other node supplies it.
@@ -114,7 +122,7 @@ class Fetcher(Component):
         except NotFoundError:
             found = await self.fetch_remote(block, size, among=among)
             if keep:
-                await self._keep([(block, found)])
+                await self._keep([(block, found)], {block: claim})
             return found
         except IntegrityError:
             found = await self.fetch_remote(block, size, among=among)
@@ -127,9 +135,13 @@ class Fetcher(Component):
                 return await self.fetch_remote(block, size, among=among)
             raise
 
-    async def _keep(self, blocks: BlockBatch) -> None:
+    async def _keep(self, blocks: BlockBatch, claims: Mapping[BlockId, ClaimId] = _NO_CLAIMS) -> None:
+        """Cache blocks. A catalog page is stored under its claim, so that it can be deleted once it is replaced."""
+        by_claim = defaultdict[ClaimId, list[tuple[BlockId, Buffer]]](list)
+        for block, data in blocks:
+            by_claim[claims.get(block, NO_CLAIM)].append((block, data))
         try:
-            await self._store.put(NO_CLAIM, blocks)
+            await in_parallel(lambda claim: self._store.put(claim, by_claim[claim]), by_claim.keys(), LIST_MAX)
         except (NoSpaceError, DiskError) as error:
             _log.warning("a block from another node could not be stored: %s", error.message)
 
@@ -210,14 +222,17 @@ class Fetcher(Component):
             here = await self._storage.read_run([block for block in sizes if block not in lacking], verify=True)
         return take_up_to_size(chain(here.items(), *(task.result() for task in gave)), PAYLOAD_SIZE_MAX)
 
-    async def gather(self, blocks: Sequence[BlockId]) -> tuple[list[BlockId], bool]:
+    async def gather(
+        self, blocks: Sequence[BlockId], claims: Mapping[BlockId, ClaimId] = _NO_CLAIMS
+    ) -> tuple[list[BlockId], bool]:
         """Download and cache the given small blocks, unless they are already stored locally.
 
-        Returns the blocks that could not be found, and whether every node answered.
+        `claims` has the claims of catalog pages. Returns the blocks that could not be found, and whether every node
+        answered.
         """
         left = await self._store.missing(blocks)
         while left and (found := await self.fetch_several(left)):
-            await self._keep(list(found.items()))
+            await self._keep(list(found.items()), claims)
             left = [block for block in left if block not in found]
         if not (left := [block for block in left if not await self._keep_from_targets(block)]):
             return [], True

@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 from weakref import WeakValueDictionary
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import (
@@ -142,7 +143,10 @@ class BinHandlers(Component):
         me, owner_of = self._config.node, self._members.roster.owner_of
         nodes = [node for node in (me, *self._links.within_reach()) if not message.nodes or node in message.nodes]
         answers = await concurrently(self._ask_heads(one, message.before) for one in nodes)
-        told = dict(zip(nodes, answers, strict=True))
+        told = {
+            node: replace(one, heads=[head for head in one.heads if head.digest not in message.without])
+            for node, one in zip(nodes, answers, strict=True)
+        }
         if any(one.first for node, one in told.items() if owner_of(node) != self._config.owner):
             told = {node: one for node, one in told.items() if node == me or owner_of(node) != self._config.owner}
         on_targets = await self._targets.complete_heads(message.before) if not message.nodes else ()

@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.catalog.chains import CLOSED, ChainReply, ChangeChain, TellChain, first_number
-from capsa.core.catalog.heads import Head, keep
+from capsa.core.catalog.heads import Head, SeenHead, keep
 from capsa.core.control import catalog as h
 from capsa.core.control import commands as c
 from capsa.core.control.target_writes import HeldOnTarget, HoldOnTarget
@@ -159,6 +159,7 @@ class CatalogHandlers(Component):
         needs_quorum = self._servers.needs_quorum(message.caller, is_write=is_in_doubt)
         is_current = needs_quorum and not message.may_be_stale
         known = await self._rounds.read_heads() if is_current else self._members.own_heads()
+        self._note_reader(session, message.in_use, known)
         heads, last = fitting_heads([head for head in known if head.device > message.after])
         return c.HeadsReply(
             tuple(head.signed for head in heads),
@@ -168,6 +169,10 @@ class CatalogHandlers(Component):
             needs_quorum=needs_quorum,
             missing=missing,
         ), ()
+
+    def _note_reader(self, session: Session, reported: Sequence[SeenHead], reply: Sequence[Head]) -> None:
+        if not session.closed:
+            self._storage.heads_in_use.note(session, reported, reply)
 
     async def _find_missing_heads(self) -> tuple[h.MissingHead, ...]:
         """Return the heads that another of the owner's devices has seen, but that no reachable node has.
@@ -227,6 +232,7 @@ class CatalogHandlers(Component):
         except BaseException:
             self.closed(session)
             raise
+        self._note_reader(session, message.in_use, known)
         heads, last = fitting_heads(known)
         return c.HeadLockTaken(
             sequence,
@@ -480,7 +486,9 @@ class CatalogHandlers(Component):
         return h.RemoteHeads(len(answered), silent, tuple(head.signed for head in heads), last), ()
 
     async def _gather(self, session: Session, message: h.Gather, payload: memoryview) -> Answer:
-        missing, lost = await self._fetcher.gather([BlockId(block) for block in message.ids])
+        blocks = [BlockId(block) for block in message.ids]
+        claims = dict(zip(blocks, map(ClaimId, message.claims), strict=False))
+        missing, lost = await self._fetcher.gather(blocks, claims)
         return h.Gathered(tuple(missing), lost), ()
 
     async def _find_released(self, session: Session, message: h.FindReleased, payload: memoryview) -> Answer:

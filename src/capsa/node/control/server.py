@@ -16,7 +16,7 @@ from capsa.core.control.targets import (
     Waits,
 )
 from capsa.core.control.visits import FetchOnline
-from capsa.core.ids import BlockId
+from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import Done, Got, Message
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.peers.port_mapping import WORDS, Outcome
@@ -24,7 +24,7 @@ from capsa.errors import DiskError, NotFoundError, RefusedError, UnknownKindErro
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.net.throttle import RateLimit
-from capsa.node.blocks.fetcher import FetchPacer
+from capsa.node.blocks.fetcher import NO_CLAIM, FetchPacer
 from capsa.node.context import Component, NodeContext
 from capsa.node.control.adjustments import AdjustmentHandlers
 from capsa.node.control.bin import BinHandlers
@@ -172,6 +172,7 @@ class CommandHandlers(Component):
     def closed(self, session: Session) -> None:
         """Release the locks and jobs of a command whose session has ended."""
         self._catalog.closed(session)
+        self._storage.heads_in_use.closed(session)
         self._puts.closed(session)
         self._targets.closed(session)
 
@@ -248,7 +249,9 @@ class CommandHandlers(Component):
         block, among = BlockId(message.id), self._peers.links.reachable() if message.skips_gone else None
         async with self._pacer.fetching(message.size):
             try:
-                return Got(), (await self._fetcher.fetch(block, keep=message.keep, size=message.size, among=among),)
+                claim = ClaimId(message.claim or NO_CLAIM)
+                found = await self._fetcher.fetch(block, keep=message.keep, claim=claim, size=message.size, among=among)
+                return Got(), (found,)
             except NotFoundError as error:
                 raise self._targets.explain_missing(error) from None
             except (DiskError, UnreachableError) as error:

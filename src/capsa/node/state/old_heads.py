@@ -21,7 +21,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core import messages
-from capsa.core.catalog.heads import Head
+from capsa.core.catalog.heads import Head, sequence_in
 from capsa.core.catalog.old_heads import (
     CHARGE_MIN,
     DELAY_SECONDS_MAX,
@@ -87,6 +87,8 @@ class OldHeads:
         self._sizes: dict[OwnerId, int] = {}
         """An upper bound of the size of each owner's history. It is measured again when it reaches the limit."""
         self._thinned_at: dict[OwnerId, float] = {}
+        self._sequences: dict[str, dict[str, int]] = {}
+        """A cache of the sequence numbers of the stored heads, by the prefix that was asked for and by their keys."""
 
     def add(
         self, heads: Iterable[Head], now: float, newest_of: Callable[[OwnerId], Iterable[Head]] = lambda owner: ()
@@ -183,6 +185,9 @@ class OldHeads:
             return False
         self._sizes[head.owner] += max(len(head.signed), CHARGE_MIN)
         last, previous = _keys(_device(head), time)
+        for known in self._sequences.values():
+            known.pop(last, None)
+            known.pop(previous, None)
         if replaced := self._database.value(last):
             self._database.set_value(previous, replaced)
         self._database.set_value(last, head.signed)
@@ -199,8 +204,7 @@ class OldHeads:
                 self._database.set_value(key, encode(_Unrecorded(self._last_arrival(owner))))
         if self._sizes[owner] > room and abs(now - self._thinned_at.get(owner, -math.inf)) >= _THINNING_SECONDS:
             self._thinned_at[owner] = now
-            for device, times in self._arrivals(_owner(owner)).items():
-                self._thin_device(device, times, (), now=now, ripe=-math.inf)
+            self.thin_bursts(owner, now)
             self._sizes[owner] = self._measure(owner)
         return self._sizes[owner] <= room
 
@@ -312,6 +316,24 @@ class OldHeads:
         converted = ((key, convert(signed)) for key, signed in rows if isinstance(signed, bytes))
         self._database.each("INSERT INTO meta VALUES(?,?)", [(key, signed) for key, signed in converted if signed])
         self._sizes.clear()
+        self._sequences.clear()
+
+    def sequences(self, owner: OwnerId, device_prefix: bytes) -> list[int]:
+        """Return the sequence numbers of the kept heads of an owner's devices whose ids begin with a prefix, sorted."""
+        prefix = _owner(owner) + device_prefix.hex()
+        before, found = self._sequences.pop(prefix, {}), dict[str, int]()
+        for key in (str(row[0]) for row in self._database.rows(f"SELECT key {_UNDER}", prefix)):
+            # A damaged head cannot be restored, and so needs no pages.
+            with suppress(FormatError):
+                found[key] = before.get(key) or sequence_in(self._database.value(key) or b"")
+        if found:
+            self._sequences[prefix] = found
+        return sorted(set(found.values()))
+
+    def thin_bursts(self, owner: OwnerId, now: float) -> None:
+        """Thin out the heads of an owner's devices that write all the time, but none for their age."""
+        for device, times in self._arrivals(_owner(owner)).items():
+            self._thin_device(device, times, (), now=now, ripe=-math.inf)
 
     def thin(self, now: float, ripe: float) -> None:
         """Thin out the history of catalog heads (signed root pointers), keeping fewer of them the older they are.

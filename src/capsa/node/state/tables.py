@@ -22,6 +22,7 @@ from capsa.node.state.copies import COPIES, CopyRecords
 from capsa.node.state.database import Database, durably
 from capsa.node.state.offloaded import OffloadedClaims
 from capsa.node.state.old_heads import OldHeads
+from capsa.node.state.page_users import PageUsers
 from capsa.node.state.proofs import RecentProofs
 from capsa.node.state.target_parts import TARGET_PARTS, TargetParts
 from capsa.stores.disk import Disk, closed_on_failure
@@ -71,6 +72,7 @@ class State:
         self.claims = ClaimRecords(self.database, self.copies)
         self.offloaded = OffloadedClaims(self.database, self.copies)
         self.old_heads = OldHeads(self.database)
+        self.page_users = PageUsers(self.database)
         self.proofs = RecentProofs(self.database)
         self.target_parts = TargetParts(self.database)
         self._stamps = BufferedTable(self.database, "stamps")

@@ -159,7 +159,7 @@ class Collector(Component):
             return "this node is still fetching its blocks from the other nodes"
         return ""
 
-    async def _may_skip_bin(self) -> bool:
+    async def may_skip_bin(self) -> bool:
         """Whether unclaimed blocks may be deleted without the delay that protects the blocks of unknown claims."""
         return not (self._segments.unreadable_segments or await self._doubt_about_claims())
 
@@ -212,7 +212,7 @@ class Collector(Component):
 
         blocks = 0
         try:
-            if await self._may_skip_bin():
+            if await self.may_skip_bin():
                 await self._clocks.ask()
                 async with self._collecting:
                     await self._segments.settle_pending()
@@ -223,6 +223,19 @@ class Collector(Component):
             _log.info("%d removed blocks were deleted", blocks)
             self._compactor.wake()
         return blocks
+
+    async def delete_pages(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
+        """Delete the replaced catalog pages with the given released claims, unless anything else refers to them.
+
+        That includes the pages which this node has only cached, and for which it therefore has no signed claim.
+        """
+        async with self._collecting:
+            await self._segments.settle_pending()
+            await self._storage.store.abandon(claims)
+            for some in batched(await self._segments.blocks_only_of(owner, claims), _AT_ONCE):
+                await self._store.discard(some, self._clock.now())
+        await self._storage.guests.measure()
+        self._compactor.wake()
 
     def _allowance_at_least_unretained(self, now: float) -> Allowance:
         """Return the allowance for deletions that wait for no period, and so need a date only for retained blocks."""

@@ -278,6 +278,12 @@ class TargetUpdater(Component):
 
         `upkeep` writes pending releases even if that is not due yet. `check` first verifies all the target's objects.
         """
+        # The target gets heads that are read at some time during the update, and may be superseded before their pages
+        # are copied.
+        with self._storage.heads_in_use.all_from(self.heads()):
+            await self._update(connection, progress, upkeep=upkeep, check=check)
+
+    async def _update(self, connection: TargetConnection, progress: Progress, *, upkeep: bool, check: bool) -> None:
         # The backup would be useless, because a recovery accepts only the catalogs of members.
         if not self._members.roster.is_member(self._config.owner):
             raise RefusedError(

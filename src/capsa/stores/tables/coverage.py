@@ -35,6 +35,22 @@ SELECT blocks.id FROM carray(?) AS asked CROSS JOIN blocks ON blocks.number = as
     AND EXISTS (SELECT 1 FROM cover CROSS JOIN items USING (item)
                 WHERE cover.number = blocks.number AND retain_until > ?)
 """
+_ITEMS_OF_ASKED: Final = """
+carray(?1) AS asked CROSS JOIN items ON items.owner = (SELECT owner FROM owners WHERE id = ?2) AND claim = asked.value
+    CROSS JOIN cover USING (item) CROSS JOIN blocks USING (number)
+"""
+_WITH_BLOCKS: Final = f"""
+SELECT claim FROM {_ITEMS_OF_ASKED} WHERE segment <> 0
+UNION SELECT claim FROM pending WHERE claim IN (SELECT value FROM carray(?1))
+"""
+_ONLY_OF: Final = f"""
+SELECT DISTINCT blocks.id FROM {_ITEMS_OF_ASKED} WHERE segment <> 0
+    AND NOT EXISTS (SELECT 1 FROM pending WHERE pending.number = blocks.number)
+    AND NOT EXISTS (
+        SELECT 1 FROM cover AS other_cover CROSS JOIN items AS other USING (item)
+        WHERE other_cover.number = blocks.number
+        AND (other.owner <> items.owner OR other.claim <> items.claim OR other.released = 0 OR other.retain_until > 0))
+"""
 _CLAIMANTS: Final = """
 SELECT id FROM owners WHERE EXISTS (
     SELECT 1 FROM items WHERE items.owner = owners.owner AND (?1 IS NULL OR items.claim = ?1)) ORDER BY id
@@ -99,6 +115,19 @@ class Coverage:
         rows = self._db.execute(_RETAINED, (apsw.carray(numbers), now)) if numbers else ()
         retained = {row[0] for row in rows}
         return [block for block in blocks if block in retained]
+
+    def claims_with_blocks(self, owner: OwnerId, claims: Sequence[ClaimId]) -> set[ClaimId]:
+        """Return those of an owner's given claims that cover a stored block, or under which a block is pending."""
+        rows = self._db.execute(_WITH_BLOCKS, (apsw.carray(tuple(claims)), owner)) if claims else ()
+        return {claim for (claim,) in rows}
+
+    def blocks_only_of(self, owner: OwnerId, claims: Sequence[ClaimId]) -> list[BlockId]:
+        """Return the stored blocks that one of an owner's given claims covers, and to which nothing else refers.
+
+        Only claims that are released, and that never had a retention period, have such blocks.
+        """
+        rows = self._db.execute(_ONLY_OF, (apsw.carray(tuple(claims)), owner)) if claims else ()
+        return sorted(BlockId(row[0]) for row in rows)
 
     def claimants(self, claim: ClaimId | None) -> list[OwnerId]:
         """Return the owners of the given claim, or of all stored claims if it is None. Released claims count, too."""

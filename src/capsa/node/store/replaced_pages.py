@@ -1,0 +1,177 @@
+"""Delete replaced catalog pages without waiting for the bin's period, once no node keeps a head that needs them.
+
+Every commit replaces some pages, which are far larger than a small file. `capsa.core.catalog.page_lifetimes` tells
+which heads a page belongs to. Each node thins its history by its own clock, and a head's pages may be on any node, so
+all connected nodes are asked which heads they keep. A page about which anything is unknown stays in the bin.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections import defaultdict
+from collections.abc import Mapping
+from functools import partial
+from typing import Final
+
+from capsa.core.batches import batched
+from capsa.core.catalog.old_heads import BURSTS_THINNED_SECONDS
+from capsa.core.catalog.page_lifetimes import KeptSequences, Lifetime, TaggedChain, lifetime_of, tag_in, tag_of_device
+from capsa.core.claims import ReleaseNote
+from capsa.core.ids import ClaimId, OwnerId
+from capsa.core.messages import KEPT_HEADS_MAX, LIST_MAX, GetKeptHeads, KeptHeads
+from capsa.errors import CapsaError, UnknownKindError
+from capsa.net.rpc import Answer
+from capsa.net.session import Session
+from capsa.node.context import Component, NodeContext
+from capsa.node.peer_stack import PeerStack
+from capsa.node.store.collector import Collector
+from capsa.runtime import in_parallel, loop_time, wait_at_most
+
+_PASS_SECONDS: Final = 60.0
+"""The interval between passes while pages are being replaced."""
+_RELEASED_MAX: Final = 100_000
+"""The most released pages of one device that wait in memory for the next pass."""
+_USERS_AT_ONCE: Final = 64
+
+_log = logging.getLogger(__name__)
+
+
+class ReplacedPages(Component):
+    """Deletes the catalog pages of all owners that neither a restore nor a running reader can need."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack, collector: Collector) -> None:
+        super().__init__(context)
+        self._segments = self._storage.segments
+        self._users = self._state.page_users
+        self._members = peers.members
+        self._links = peers.links
+        self._collector = collector
+        self._released: defaultdict[TaggedChain, dict[ClaimId, Lifetime]] = defaultdict(dict)
+        """The pages that were released since the last pass. After a crash, they wait for the bin's period."""
+        self._last_release = -math.inf
+        self._has_news = asyncio.Event()
+        self._answering = asyncio.Lock()
+
+    def note_release(self, note: ReleaseNote, is_from_elsewhere: bool) -> None:
+        """Record the lifetimes of the catalog pages among the claims of a release that has just arrived.
+
+        Only this node can tell that it has replaced one of its own pages. A release of such a page that comes from
+        elsewhere was signed by a thief, or by another copy of this data directory.
+        """
+        own_chain = self._config.owner, tag_of_device(self._members.chain.own.device)
+        newest: dict[bytes, int] = {}
+        for claim in note.claims:
+            if (tag := tag_in(claim)) is None or (is_from_elsewhere and (note.owner, tag) == own_chain):
+                continue
+            chain = note.owner, tag
+            if tag not in newest:
+                newest[tag] = max(self._current_sequences(chain), default=0)
+            if (lifetime := lifetime_of(claim, newest[tag])) and len(self._released[chain]) < _RELEASED_MAX:
+                self._released[chain].setdefault(claim, lifetime)
+                self._last_release = loop_time()
+                self._has_news.set()
+
+    async def run(self) -> None:
+        """Run a pass every minute while pages are being replaced, and otherwise as often as garbage collection."""
+        while True:
+            if loop_time() - self._last_release > BURSTS_THINNED_SECONDS:
+                self._has_news.clear()
+                await wait_at_most(self._timing.collect, self._has_news)
+            await asyncio.sleep(min(_PASS_SECONDS, self._timing.collect))
+            await self.collect()
+
+    async def collect(self) -> None:
+        """Delete the replaced pages that nothing needs any more. A failure is only logged."""
+        try:
+            chains = {*self._released, *await self._on_disk(self._users.chains)}
+            if not chains or not await self._collector.may_skip_bin():
+                return
+            for owner in sorted({owner for owner, _ in self._released}):
+                await self._on_disk(self._state.old_heads.thin_bursts, owner, self._clock.now())
+        except CapsaError as error:
+            _log.warning("garbage collection postponed: %s", error.message)
+            return
+        for chain in sorted(chains):
+            released = self._released.pop(chain, {})
+            try:
+                await self._collect_chain(chain, released)
+            except CapsaError as error:
+                _log.debug("replaced catalog pages are kept for now: %s", error.message)
+                self._released[chain] |= released
+
+    async def _collect_chain(self, chain: TaggedChain, released: Mapping[ClaimId, Lifetime]) -> None:
+        """Judge a device's newly released pages, and those whose user is no longer kept."""
+        stored = await self._find_stored(chain[0], released)
+        users = await self._on_disk(self._users.users, chain)
+        here = self._honoured(chain[0], await self._kept_here(chain))
+        is_all_needed = all(user in here for user in users) and None not in map(here.find_user, stored.values())
+        kept = here if is_all_needed else await self._with_heads_kept_elsewhere(chain, here)
+        if kept is None:
+            if users:
+                await self._on_disk(self._users.replace, chain, users, {})
+            return
+        if stored:
+            await self._judge(chain, stored, kept, former_users=[])
+        for some in batched([user for user in users if user not in kept], _USERS_AT_ONCE):
+            await self._judge(chain, await self._on_disk(self._users.pages_of, chain, some), kept, former_users=some)
+
+    async def _find_stored(self, owner: OwnerId, pages: Mapping[ClaimId, Lifetime]) -> dict[ClaimId, Lifetime]:
+        stored = await self._segments.claims_with_blocks(owner, sorted(pages)) if pages else ()
+        return {claim: pages[claim] for claim in sorted(stored)}
+
+    async def _judge(
+        self, chain: TaggedChain, pages: Mapping[ClaimId, Lifetime], kept: KeptSequences, *, former_users: list[int]
+    ) -> None:
+        """Delete the given pages that no kept head needs, and record a user for each of the others."""
+        waiting = {claim: (user, one) for claim, one in pages.items() if (user := kept.find_user(one)) is not None}
+        if unneeded := [claim for claim in pages if claim not in waiting]:
+            await self._collector.delete_pages(chain[0], unneeded)
+        if waiting or former_users:
+            await self._on_disk(self._users.replace, chain, former_users, waiting)
+
+    # --- which heads are kept
+
+    def _current_sequences(self, chain: TaggedChain) -> list[int]:
+        """Return the numbers of a device's newest heads, and of those on which readers may fall back."""
+        owner, tag = chain
+        heads = self._members.gossip.heads()
+        return [head.sequence for head in heads if head.owner == owner and tag_of_device(head.device) == tag]
+
+    async def _kept_here(self, chain: TaggedChain) -> KeptHeads:
+        owner, tag = chain
+        history = await self._on_disk(self._state.old_heads.sequences, owner, tag)
+        in_use = KeptSequences(self._current_sequences(chain))
+        if owner == self._config.owner:
+            in_use = in_use.union(self._storage.heads_in_use.of(tag))
+        starts = [*in_use.sequences[LIST_MAX:][:1], *history[KEPT_HEADS_MAX:][:1], in_use.all_from]
+        all_from = min((one for one in starts if one is not None), default=None)
+        return KeptHeads(tuple(in_use.sequences[:LIST_MAX]), tuple(history[:KEPT_HEADS_MAX]), all_from)
+
+    def _honoured(self, owner: OwnerId, heads: KeptHeads) -> KeptSequences:
+        """Return the heads whose pages this node keeps. With `bin_days` 0, it keeps none for its owner's restores."""
+        has_bin = owner != self._config.owner or self._timing.own_bin is None
+        return KeptSequences((*heads.in_use, *(heads.history if has_bin else ())), heads.all_from)
+
+    async def _with_heads_kept_elsewhere(self, chain: TaggedChain, kept: KeptSequences) -> KeptSequences | None:
+        """Add the heads that the connected nodes keep. Raises if one of these does not answer.
+
+        Returns None if the device is unknown, if a node has release 0.6.0, or if there are too many nodes to ask.
+        """
+        if not kept.sequences or self._members.table.probing:
+            return None
+        try:
+            ask = partial(self._links.ask, request=GetKeptHeads(*chain))
+            replies = await in_parallel(ask, self._links.connected())
+        except UnknownKindError:
+            return None
+        for reply in replies:
+            kept = kept.union(self._honoured(chain[0], reply))
+        return kept
+
+    async def answer(self, session: Session, message: GetKeptHeads, payload: memoryview) -> Answer:
+        """Tell another node which heads of a device this node keeps or reads."""
+        # These requests are expensive, so they run one at a time.
+        async with self._answering:
+            return await self._kept_here((OwnerId(message.owner), message.tag)), ()
