@@ -64,7 +64,7 @@ async def browse(connection: CommandContext, prefix: str, *, delimiter: str, aft
         is_folder = delimiter and after.endswith(delimiter)
         beyond = max(paths.low, PathRange.under(after).high or "")
         paths = PathRange(beyond, paths.high) if is_folder else paths.after(after)
-    cursor = contents.live(paths)
+    cursor = contents.live(paths, recent=True)
     views: list[PathView] = []
     folders: list[str] = []
     last = ""
@@ -87,7 +87,7 @@ async def browse(connection: CommandContext, prefix: str, *, delimiter: str, aft
 
 async def look_up(connection: CommandContext, path: str, version: str | None) -> File:
     """Return the metadata of one version of a file, without asking other computers."""
-    view = await find_history(connection, spellings(path))
+    view = await find_history(connection, spellings(path), recent=version is None)
     found = pick(view, version)
     [copies] = with_conflicts(
         await ask_copies(connection.link, [found], home=connection.home.node, prove=False), [view]

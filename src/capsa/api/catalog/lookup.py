@@ -18,12 +18,12 @@ from capsa.errors import NotFoundError, UsageError
 
 async def find_version(connection: CommandContext, path: Spellings, wanted: str | None = None) -> VersionEntry:
     """Return a file's current version, or the version given as `wanted`. Raises `NotFoundError`."""
-    return pick(await find_history(connection, path), wanted)
+    return pick(await find_history(connection, path, recent=wanted is None), wanted)
 
 
-async def find_history(connection: CommandContext, path: Spellings) -> PathView:
+async def find_history(connection: CommandContext, path: Spellings, *, recent: bool = False) -> PathView:
     """Return all versions of one of the owner's files, or of a published file. Raises `NotFoundError`."""
-    return await find_view(await (await view_now(connection, path)).shown(), path)
+    return await find_view(await (await view_now(connection, path)).shown(), path, recent=recent)
 
 
 async def view_now(connection: CommandContext, asked: Spellings = ("",)) -> CommandContext:
@@ -50,13 +50,14 @@ async def find_paths(connection: CommandContext, paths: Sequence[Spellings]) -> 
     return [await contents.spelling(spellings) for spellings in paths]
 
 
-async def find_view(contents: CatalogView, spellings: Spellings) -> PathView:
+async def find_view(contents: CatalogView, spellings: Spellings, *, recent: bool = False) -> PathView:
     """Return the versions of a stored path, or raise `NotFoundError` if it has none.
 
-    Raises `UsageError` if the path is a cap. The message omits the cap, because it is a secret.
+    `recent` is as in `CatalogView.look_up`. Raises `UsageError` if the path is a cap. The message omits the cap,
+    because it is a secret.
     """
     path = await contents.spelling(spellings)
-    view = await contents.look_up(path)
+    view = await contents.look_up(path, recent=recent)
     if not view.versions:
         if await contents.is_folder(path):
             hint = at_terminal(

@@ -21,6 +21,7 @@ from capsa.client.scan.jobs import PutOptions, Stored, check_put_path
 from capsa.core.catalog.entries import REMOVES_MAX
 from capsa.core.catalog.histories import Edit, history_of
 from capsa.core.catalog.labels import default_retention, end_of_retention
+from capsa.core.catalog.removals import Remains
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, nearest_mtime
@@ -45,7 +46,7 @@ async def write_whole(
         return None
     check_put_path(path)
     contents = await connection.contents()
-    if (seen := await _look_up_checked(contents, path, expected)) is None:
+    if (seen := await _look_up_checked(contents, path, expected, recent=True)) is None:
         return None
     before = seen.current
     if before and not (options.new_version and before.kind is Kind.FILE and before.digest != blake3(data).digest()):
@@ -53,8 +54,8 @@ async def write_whole(
     files = connection.files()
     mtime_ns = int(connection.clock.now() * 1e9) if mtime_ns is None else nearest_mtime(mtime_ns)
     if not options.retain_until and SEPARATOR in path:
-        bucket = await contents.look_up(path.partition(SEPARATOR)[0])
-        until = end_of_retention(default_retention(bucket.current), connection.clock.now())
+        bucket = await contents.current(path.partition(SEPARATOR)[0])
+        until = end_of_retention(default_retention(bucket), connection.clock.now())
         options = replace(options, retain_until=until)
     intake = files.intake(to := await files.destination_after(path, before or seen.hidden, options))
     file, is_inline = files.whole_file(intake, to, connection.writes), len(data) <= inline_max
@@ -74,7 +75,9 @@ async def write_whole(
             await intake.give_up()
             raise
         try:
-            change = Change(path, decide, arrival, expected is not None, options.needs_holder)
+            change = Change(
+                path, decide, arrival, expected is not None, options.needs_holder, may_skip=Remains.REPLACEABLE
+            )
             changed = await connection.commits.submit(files.catalog, change)
         except ChangedError:
             return None
@@ -91,7 +94,7 @@ async def may_write_whole(connection: CommandContext, path: str, options: PutOpt
     check_put_path(path)
     if not (options.wait and (contents := await connection.contents()).is_plain):
         return False
-    return (await contents.survey([path]))[path].clash(Kind.FILE) is None
+    return (await contents.survey([path], recent=True))[path].clash(Kind.FILE) is None
 
 
 async def remove_small(connection: CommandContext, path: str, expected: Expected | None) -> RemovedFile | None:
@@ -113,14 +116,16 @@ async def remove_small(connection: CommandContext, path: str, expected: Expected
     return RemovedFile(path, len(seen.versions), sum(version.size for version in seen.versions))
 
 
-async def _look_up_checked(contents: CurrentContents, path: str, expected: Expected | None) -> PathView | None:
+async def _look_up_checked(
+    contents: CurrentContents, path: str, expected: Expected | None, *, recent: bool = False
+) -> PathView | None:
     """Return a path's versions; None if the catalog is incomplete or forked.
 
     Raises `SurpriseError` if the current version fails the condition `expected`.
     """
     if not contents.is_plain:
         return None
-    view = await contents.look_up(path)
+    view = await contents.look_up(path, recent=recent)
     _check_expected(view, expected)
     return view
 

@@ -77,7 +77,7 @@ class SnapshotExclusions:
             if await self._has_marker(folder, tag):
                 return evaluator.with_findings(evaluator.rules, FoundTag.of(tag))
         path = _path_in(folder, IGNORE_FILE)
-        file = (await self._contents.look_up(shorten(path))).current
+        file = await self._contents.current(shorten(path))
         if file and file.kind is Kind.LINK:
             message = f"Its {IGNORE_FILE} was a link, so the backup does not tell which files were excluded."
             self.unclear[folder] = RefusedError(message, _NOTHING_DELETED)

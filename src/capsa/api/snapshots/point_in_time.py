@@ -94,11 +94,7 @@ async def advise_on_imports(connection: CommandContext, path: str) -> Advice:
             if stored_path and not overlap(stored_path, snapshot.prefix):
                 continue
             contents = await open_snapshots(connection.link, [snapshot])
-            if (
-                not stored_path
-                or (await contents.look_up(stored_path)).current
-                or await contents.is_folder(stored_path)
-            ):
+            if not stored_path or await contents.current(stored_path) or await contents.is_folder(stored_path):
                 return at_terminal("Imported files are only in snapshots: add --at {id}.", id=snapshot.id[:ID_SHOWN])
     return Advice()
 

@@ -34,6 +34,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, check_unretained, history_of
 from capsa.core.catalog.labels import DavMetadata, Labels, labels_of, with_labels
 from capsa.core.catalog.moves import Route
+from capsa.core.catalog.removals import Remains
 from capsa.core.catalog.view import PathView
 from capsa.core.files.exact_names import name_of_path
 from capsa.core.files.filenames import escape_filename
@@ -129,9 +130,15 @@ class DriveView:
 
     async def has_unique_time(self, version: VersionEntry) -> bool:
         """Whether a version's modification time, to the second, differs from that of all other content at its path."""
-        view = await self._view.sight.contents.look_up(version.key)
+        view = await self._history_since(version.key, version.mtime_ns // 10**9 * 10**9)
         others = (one for one in (*view.versions, *view.removed) if one.digest != version.digest)
         return all(one.mtime_ns // 10**9 != version.mtime_ns // 10**9 for one in others)
+
+    async def _history_since(self, stored_path: str, mtime_ns: int) -> PathView:
+        """Return a view of a path that has at least all versions which were modified at the given time or later."""
+        contents = self._view.sight.contents
+        view = await contents.look_up(stored_path, recent=True)
+        return view if view.is_after_history(mtime_ns) else await contents.look_up(stored_path)
 
     async def open(self, version: VersionEntry) -> AsyncStoredFile:
         """Open a file version for reading. Call `check_readable` first."""
@@ -181,7 +188,7 @@ class DriveView:
         """
         view = self._view
         await self.check_write(stored_path)
-        before = await view.sight.contents.look_up(stored_path)
+        before = await view.sight.contents.look_up(stored_path, recent=True)
         to = await view.sight.files.destination_after(stored_path, before.current or before.hidden, PutOptions())
 
         def decide(now: PathView) -> Edit:
@@ -198,14 +205,17 @@ class DriveView:
                 finish()
                 await view.refresh()
                 await self.check_write(stored_path)
-                arrival = await intake.file(content, self._unique_mtime(before, mtime_ns))
+                arrival = await intake.file(content, await self._unique_mtime(stored_path, mtime_ns))
             except CapsaError:
                 await intake.give_up()
                 raise
             labels = Labels(may_be_private=to.secret != view.sight.connection.keys.convergence)
             last = Item(stored_path, before.current)
             arrival.entry = self._labelled(arrival.entry, labels, properties_of(last), name_form_for(last, exact_name))
-            changed = await view.submit(Change(stored_path, decide, arrival, expected is not None, needs_holder=True))
+            change = Change(
+                stored_path, decide, arrival, expected is not None, needs_holder=True, may_skip=Remains.REPLACEABLE
+            )
+            changed = await view.submit(change)
         self._saves.note_written(stored_path, self.guard.key.id, view.now)
         assert changed.version is not None
         return changed.version
@@ -231,14 +241,15 @@ class DriveView:
         if version is None or version.is_folder_metadata:
             await self._add_folder(item.path, mtime_ns, properties)
             return
-        labels, before = labels_of(version), await view.sight.contents.look_up(item.path)
+        labels = labels_of(version)
         is_own = Right.DELETE in self.guard.key.rights or self._saves.writer_of(item.path) == self.guard.key.id
         renews = version if is_own and self._is_fresh(version) else None
         stored = labels.filing.stored if renews and labels.filing else None
         name_form = name_form_for(item, None)
         # This raises an error if the properties are too large, before any claim is signed for the new version.
         self._labelled(version, labels, properties, name_form)
-        arrival = await view.sight.files.mover.duplicate(version, item.path, self._unique_mtime(before, mtime_ns), 0)
+        unique_mtime_ns = await self._unique_mtime(item.path, mtime_ns)
+        arrival = await view.sight.files.mover.duplicate(version, item.path, unique_mtime_ns, 0)
         arrival.entry = self._labelled(arrival.entry, labels, properties, name_form, stored)
 
         def decide(now: PathView) -> Edit:
@@ -261,7 +272,7 @@ class DriveView:
         sight = self._view.sight
         before = await sight.contents.look_up(stored_path)
         intake = sight.files.intake(await sight.files.destination_after(stored_path, None, PutOptions()))
-        arrival = intake.folder(self._unique_mtime(before, mtime_ns))
+        arrival = intake.folder(await self._unique_mtime(stored_path, mtime_ns))
         name_form = name_form_for(item_of(before), exact_name)
         arrival.entry = self._labelled(
             arrival.entry, Labels(rules=await sight.rules_of(stored_path)), properties, name_form
@@ -277,12 +288,13 @@ class DriveView:
 
         await self._view.submit(Change(stored_path, decide, arrival, needs_holder=True))
 
-    def _unique_mtime(self, before: PathView, mtime_ns: int | None) -> int:
+    async def _unique_mtime(self, stored_path: str, mtime_ns: int | None) -> int:
         """Return a modification time close to the requested time that no other version of the file has.
 
         Metadata labels are attached to a version's root page, so each version needs a distinct root page.
         """
         wanted = self._view.room.unique_time(self._view.now) if mtime_ns is None else mtime_ns
+        before = await self._history_since(stored_path, wanted)
         taken = {one.mtime_ns for one in (*before.versions, *before.removed)}
         while wanted in taken:
             wanted += 1
@@ -455,7 +467,7 @@ class DriveView:
 
     async def _hide_with(self, file: Item, transaction: CatalogTransaction) -> None:
         """Add a delete marker for a file to the transaction that copies it, unless the file has changed meanwhile."""
-        sight, current = self._view.sight, (await transaction.before.look_up(file.path)).current
+        sight, current = self._view.sight, await transaction.before.current(file.path)
         if current is not None and expect_unchanged(file)(version_id(current)):
             await ChangeSet(sight.files.recorder, [Change(file.path, partial(delete_marker_edit, sight))]).add_to(
                 transaction

@@ -27,7 +27,7 @@ from capsa.client.commit.changes import UNPLACED, Change
 from capsa.core.access import DeniedError, Right
 from capsa.core.catalog.histories import Edit
 from capsa.core.catalog.labels import labels_of
-from capsa.core.catalog.removals import Marker
+from capsa.core.catalog.removals import Marker, Remains
 from capsa.core.catalog.view import PathView
 from capsa.core.files.names import check_new_path, nothing_under, prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
@@ -190,7 +190,7 @@ class FileView:
                 await sight.check_not_lockable(source)
             guard.key.check_reach(target)
             await guard.check_change(sight, target, Right.ADD, as_folder=True)
-            if await sight.rules_of(target) and (await sight.contents.look_up(source)).current:
+            if await sight.rules_of(target) and await sight.contents.current(source):
                 raise DeniedError(f"This would replace the settings of the bucket {target}.", "Name a folder in it.")
         return source, target
 
@@ -236,11 +236,12 @@ async def hide(sight: CatalogContext, path: str, expected: Expected | None, *, r
         return delete_marker_edit(sight, view)
 
     async def hide_one(one: str) -> RemovedFile:
-        await connection.commits.submit(files.catalog, Change(one, decide, has_condition=expected is not None))
+        change = Change(one, decide, has_condition=expected is not None, may_skip=Remains.REPLACEABLE)
+        await connection.commits.submit(files.catalog, change)
         return RemovedFile(one, 0, 0)
 
     paths = [view.path async for view in sight.contents.scan(Selection(path).prefix)] if recursive else []
-    if (current := (await sight.contents.look_up(path)).current) is not None and not labels_of(current).rules:
+    if (current := await sight.contents.current(path)) is not None and not labels_of(current).rules:
         paths.append(path)
     if not paths:
         raise nothing_under(path)

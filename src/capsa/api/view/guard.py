@@ -63,7 +63,7 @@ class CatalogContext:
 
     async def rules_of(self, path: str) -> FolderRules | None:
         """Return the S3 bucket settings of a stored path; None unless it is a top-level folder with such settings."""
-        entry = None if SEPARATOR in path else (await self.contents.look_up(path)).current
+        entry = None if SEPARATOR in path else await self.contents.current(path)
         return None if entry is None else labels_of(entry).rules
 
     async def check_not_lockable(self, path: str) -> None:

@@ -110,7 +110,7 @@ class ObjectView:
             program.check_reach(path, as_folder=True)
         if (rules := sight.rules.get(path)) is not None:
             return rules
-        entry = (await sight.contents.look_up(path)).current
+        entry = await sight.contents.current(path)
         if entry is not None and entry.kind is Kind.FOLDER:
             return sight.rules.setdefault(path, labels_of(entry).rules or FolderRules())
         if await sight.contents.is_folder(path):
@@ -120,8 +120,11 @@ class ObjectView:
             raise NoFolderError(f"There is no folder {top}.")
         return FolderRules()
 
-    async def layers(self, name: str, right: Right = Right.READ) -> list[HistoryItem]:
-        """Return an object's versions and delete markers, newest first, if the access key has the given right."""
+    async def layers(self, name: str, right: Right = Right.READ, *, recent: bool = False) -> list[HistoryItem]:
+        """Return an object's versions and delete markers, newest first, if the access key has the given right.
+
+        With `recent`, all but the newest may be left out.
+        """
         try:
             path = path_of_name(name)
         except UsageError:
@@ -132,7 +135,7 @@ class ObjectView:
             return []
         self.guard.key.need(right)
         self.guard.key.check_reach(path, as_folder=_is_folder(name))
-        layers = _layers(await self.sight.contents.look_up(path), _is_folder(name))
+        layers = _layers(await self.sight.contents.look_up(path, recent=recent), _is_folder(name))
         if not layers or isinstance(layers[0], Marker):
             self.sight.contents.check_whole(_UNKNOWN)
         if right is Right.READ:
@@ -161,7 +164,7 @@ class ObjectView:
         if history:
             cursor = NameCursor(partial(UnionCursor, contents.roots.values()), _all_endings, within, low)
         else:
-            cursor = NameCursor(contents.live, _current_ending, within, low)
+            cursor = NameCursor(partial(contents.live, recent=True), _current_ending, within, low)
         found: list[ListingEntry] = []
         while len(found) < limit and (item := await contents.drive(cursor.next_name())) is not None:
             name, view = item
@@ -181,7 +184,7 @@ class ObjectView:
     async def destination(self, name: str, retain_until: int, condition: Condition | None = None) -> Destination:
         """Check an upload before its data arrives; return its storage parameters, such as path and copies."""
         path = await self._check_write(name, retain_until)
-        view = await self.sight.contents.look_up(path)
+        view = await self.sight.contents.look_up(path, recent=True)
         _check_target(view, name, condition)
         files = self.sight.files
         return await files.destination_after(path, view.current or view.hidden, PutOptions(retain_until=retain_until))
@@ -265,7 +268,16 @@ class ObjectView:
 
         path, bucket = arrival.entry.key, await self._seen_bucket(name)
         changed = await self.submit(
-            Change(path, decide, arrival, condition is not None, needs_holder=True, note=note, bucket=bucket)
+            Change(
+                path,
+                decide,
+                arrival,
+                condition is not None,
+                needs_holder=True,
+                note=note,
+                bucket=bucket,
+                may_skip=keeping.leaves_alone,
+            )
         )
         assert changed.version is not None
         return changed.version
@@ -321,7 +333,7 @@ class ObjectView:
         return await self.sight.connection.commits.submit(self.sight.files.catalog, change)
 
     async def _seen_bucket(self, name: str) -> SeenBucket:
-        return SeenBucket.of(await self.sight.contents.look_up(stored_form(name.partition(SEPARATOR)[0])))
+        return SeenBucket.of(await self.sight.contents.look_up(stored_form(name.partition(SEPARATOR)[0]), recent=True))
 
     async def _check_write(self, name: str, retain_until: int) -> str:
         path = path_of_name(name)
@@ -372,7 +384,13 @@ class ObjectView:
                 return Edit()
             return histories.delete(view, keeping, marker, self.now)
 
-        change = Change(path, decide, has_condition=condition is not None, bucket=await self._seen_bucket(name))
+        change = Change(
+            path,
+            decide,
+            has_condition=condition is not None,
+            bucket=await self._seen_bucket(name),
+            may_skip=keeping.leaves_alone if version is None else None,
+        )
         return (await self.submit(change)).edit
 
 

@@ -73,7 +73,7 @@ async def is_unused(view: ObjectView, name: str) -> bool:
         return True
     path, contents = path_of_name(name), view.sight.contents
     is_own = path == view.guard.key.folder
-    return is_own and (await contents.look_up(path)).current is None and not await contents.is_folder(path)
+    return is_own and await contents.current(path) is None and not await contents.is_folder(path)
 
 
 async def has_top_folder(view: ObjectView, name: str) -> bool:
@@ -85,7 +85,7 @@ async def has_top_folder(view: ObjectView, name: str) -> bool:
         return True
     if path in sight.missing_buckets:
         return False
-    if _is_folder((await sight.contents.look_up(path)).current) or await sight.contents.is_folder(path):
+    if _is_folder(await sight.contents.current(path)) or await sight.contents.is_folder(path):
         return True
     if len(sight.missing_buckets) < _MISSING_CACHED_MAX:
         sight.missing_buckets.add(path)
@@ -105,7 +105,7 @@ async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> No
     path = path_of_name(name)
     rights = (Right.ADD, Right.LOCK) if rules.lockable else (Right.ADD,)
     await view.guard.check_change(view.sight, path, *rights, as_folder=True)
-    before = (await view.sight.contents.look_up(path)).current
+    before = await view.sight.contents.current(path)
     if before is not None:
         raise TakenError(f"{name} is a file.", "Choose another name.")
     await _write_rules(view, path, None, rules)
@@ -136,7 +136,7 @@ async def _try_change_rules(
     if (rules.lockable, rules.retention) != (before.lockable, before.retention):
         view.guard.key.check_lock(view.now + rules.retention, view.now)
     await view.guard.check_change(view.sight, path, as_folder=True, spares_backups=spares_backups)
-    current = (await view.sight.contents.look_up(path)).current
+    current = await view.sight.contents.current(path)
     if rules != before:
         await _write_rules(view, path, current, rules)
         return
@@ -183,7 +183,7 @@ async def keeping_top_folder(view: ObjectView, name: str) -> AsyncIterator[None]
     """Wrap a deletion so that the bucket survives it, even if the bucket existed only through its files."""
     await view.rules(name)
     path = stored_form(name)
-    is_implied = not view.guard.key.folder and (await view.sight.contents.look_up(path)).current is None
+    is_implied = not view.guard.key.folder and await view.sight.contents.current(path) is None
     yield
     if is_implied:
         with suppress_and_log(CapsaError, reason="The deletion has succeeded; only an empty bucket may vanish."):

@@ -71,7 +71,7 @@ class Tree:
         """Return the file or folder at a stored path, or None. The empty path is the root folder."""
         if not stored_path:
             return Item(stored_path)
-        view = await self._contents.look_up(stored_path)
+        view = await self._contents.look_up(stored_path, recent=True)
         return item_of(view) if view.current is not None or await self._contents.is_folder(stored_path) else None
 
     async def children(self, folder: str, limit: int, start: str = "") -> Children:
@@ -82,7 +82,7 @@ class Tree:
         return await self._contents.drive(self._children(folder and folder + SEPARATOR, limit, start))
 
     def _children(self, prefix: str, limit: int, start: str) -> Steps[Children]:
-        cursor = self._contents.live(PathRange(max(prefix, start), PathRange.under(prefix).high))
+        cursor = self._contents.live(PathRange(max(prefix, start), PathRange.under(prefix).high), recent=True)
         items: list[Item] = []
         while (view := (yield from cursor.next_path())) is not None:
             if len(items) == limit:

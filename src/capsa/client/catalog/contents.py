@@ -8,6 +8,7 @@ from typing import Final
 
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import VerifiedHeads
 from capsa.core.catalog.live import LiveCursor
 from capsa.core.catalog.lookup import PathStatus, survey
@@ -192,24 +193,37 @@ class CatalogView:
 
     async def is_folder(self, path: str) -> bool:
         """Whether any file is stored below a path."""
-        return await anext(aiter(self.scan(path + SEPARATOR)), None) is not None
+        return await self.drive(self.live(PathRange.under(path + SEPARATOR), recent=True).next_path()) is not None
 
-    async def look_up(self, path: str) -> PathView:
-        """Return all catalog entries of one path, including its removed versions."""
-        return await self.drive(look_up(self.roots.values(), path))
+    @property
+    def trusts_summaries(self) -> bool:
+        """Whether a reader that asks for `recent` entries may skip long histories (`capsa.core.catalog.summaries`)."""
+        return False
 
-    async def look_up_all(self, paths: Iterable[str]) -> dict[str, PathView]:
+    async def look_up(self, path: str, *, recent: bool = False) -> PathView:
+        """Return all catalog entries of one path, including its removed versions.
+
+        A caller that is interested only in what is current passes `recent`, here and in the other methods. A long
+        history is then neither read nor returned (`PathView.summary`).
+        """
+        return await self.drive(look_up(self.roots.values(), path, recent=recent and self.trusts_summaries))
+
+    async def current(self, path: str) -> VersionEntry | None:
+        """Return a path's current version; None if it has none."""
+        return (await self.look_up(path, recent=True)).current
+
+    async def look_up_all(self, paths: Iterable[str], *, recent: bool = False) -> dict[str, PathView]:
         """Return all catalog entries of each given path, in one walk of the trees."""
-        return await self.drive(look_up_all(self.roots.values(), paths))
+        return await self.drive(look_up_all(self.roots.values(), paths, recent=recent and self.trusts_summaries))
 
     async def views_of(self, paths: Iterable[str]) -> AsyncIterator[list[PathView]]:
         """Yield the catalog entries of the given paths in sorted order, in batches of up to `LIST_MAX` paths."""
         for some in batched(sorted(paths), LIST_MAX):
             yield [*(await self.look_up_all(some)).values()]
 
-    def live(self, paths: PathRange) -> LiveCursor:
+    def live(self, paths: PathRange, *, recent: bool = False) -> LiveCursor:
         """Return a cursor over the paths in a range that have a current version."""
-        return LiveCursor(self.roots.values(), paths, self.spent)
+        return LiveCursor(self.roots.values(), paths, self.spent, recent=recent and self.trusts_summaries)
 
     async def views(self, paths: PathRange, limit: int) -> list[PathView]:
         """Return the entries of the first `limit` paths in a range that have a current version."""
@@ -227,9 +241,9 @@ class CatalogView:
                 found.append(view)
         return found
 
-    async def scan(self, prefix: str = "") -> AsyncIterator[PathView]:
+    async def scan(self, prefix: str = "", *, recent: bool = False) -> AsyncIterator[PathView]:
         """Yield the entries of the paths that begin with `prefix` and have a current version, in order."""
-        cursor = self.live(PathRange.under(prefix))
+        cursor = self.live(PathRange.under(prefix), recent=recent)
         while (view := await self.drive(cursor.next_path())) is not None:
             yield view
 
@@ -253,6 +267,6 @@ class CatalogView:
             if view.removed:
                 yield view
 
-    async def survey(self, paths: Iterable[str]) -> dict[str, PathStatus]:
+    async def survey(self, paths: Iterable[str], *, recent: bool = False) -> dict[str, PathStatus]:
         """Return the entries of each path, and any stored file above or below it that could conflict with a write."""
-        return await self.drive(survey(self.roots.values(), paths))
+        return await self.drive(survey(self.roots.values(), paths, recent=recent and self.trusts_summaries))

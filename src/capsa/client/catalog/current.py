@@ -163,6 +163,11 @@ class CurrentContents(CatalogView):
         """Whether the catalog is just the newest tree of each device, without forks or missing pages."""
         return not (self.branches or self.partial or self.gaps or self.awaited)
 
+    @property
+    def trusts_summaries(self) -> bool:
+        # The branches of a fork may have different entries under the same ids.
+        return self.is_plain
+
     def needs_recheck(self) -> bool:
         """Whether it is time to check again that the local node has all catalog pages of the other devices."""
         others = {root.id for device, root in self.roots.items() if root and device != self.owner.device}

@@ -13,6 +13,7 @@ from msgspec import Struct
 from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.entries import Dot
 from capsa.core.catalog.pages import PageRef, Place, fetch
+from capsa.core.catalog.removals import is_written_by
 from capsa.core.catalog.scan import PathRange, count_entries
 from capsa.core.files.names import is_under
 from capsa.core.snapshots.listing import pages_of
@@ -66,7 +67,8 @@ async def find_added(contents: CurrentContents, folder: str, since: FolderState,
         missing = await _count(contents, root, folder) - before.entries
         for leaf in await _leaves(contents, root, folder) if missing else ():
             for entry in () if _name(leaf) in before.leaves else (await contents.drive(fetch(leaf))).items:
-                if entry.dot.device == device and entry.dot.sequence > before.sequence and is_under(entry.key, folder):
+                is_new = is_written_by(entry.dot, device) and entry.dot.sequence > before.sequence
+                if is_new and is_under(entry.key, folder):
                     paths.add(entry.key)
                     missing -= 1
             if len(paths) > limit:

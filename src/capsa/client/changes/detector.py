@@ -100,7 +100,7 @@ class ChangeDetector:
             else:
                 good.append(job)
         contents = await self._catalog.contents()
-        path_statuses = await contents.survey(job.path for job in good)
+        path_statuses = await contents.survey((job.path for job in good), recent=True)
         held: list[_Pair] = []
         unread: list[VersionEntry] = []
         for job in good:

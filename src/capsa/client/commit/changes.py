@@ -26,7 +26,7 @@ from capsa.core.catalog.histories import (
 from capsa.core.catalog.labels import Versioning, labels_of
 from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.notes import describe, make_note, note_on
-from capsa.core.catalog.removals import Note, notes_in
+from capsa.core.catalog.removals import Note, Remains, notes_in
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.files.names import folders_of
@@ -109,6 +109,12 @@ class Change(Struct, frozen=True):
     """A note to add, if any. The change and its note are committed or refused together."""
     bucket: SeenBucket | None = None
     """If given, the change is refused unless its bucket is still the same."""
+    may_skip: Remains | None = None
+    """The most that a long history may still contain if `decide` is to get only the recent entries; None for never."""
+
+    def needs_more_than(self, view: PathView) -> bool:
+        """Whether the view of a path leaves out entries on which this change may depend."""
+        return view.summary is not None and (self.may_skip is None or view.summary.remains > self.may_skip)
 
     @property
     def is_promised(self) -> bool:
@@ -164,9 +170,9 @@ class ChangeSet:
 
         async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], HeadReplication | None]:
             changes = [change for change in self._changes if change.path not in self.refused]
-            statuses = await _look_up(transaction.before, changes)
-            if self._tried and await self._was_committed(transaction.before, statuses):
+            if self._tried and await self._was_committed(transaction.before):
                 return self._tried, None
+            statuses = await _look_up(transaction.before, changes)
             self._tried_as = transaction.next_dot
             self._tried = await self._add_all(transaction, changes, statuses)
             accepted = [change for change in changes if change.path in self._tried]
@@ -194,10 +200,10 @@ class ChangeSet:
             return changed
         return {path: replace(one, known_by=spread.known_by, withheld=spread.withheld) for path, one in changed.items()}
 
-    async def _was_committed(self, contents: CatalogView, statuses: Mapping[str, PathStatus]) -> bool:
+    async def _was_committed(self, contents: CatalogView) -> bool:
         """Whether the catalog has the changes of the last commit attempt."""
-        first = self._tried_as
-        if not all(_is_committed(one, statuses[path].view, first) for path, one in self._tried.items()):
+        first, views = self._tried_as, await contents.look_up_all(self._tried)
+        if not all(_is_committed(one, views[path], first) for path, one in self._tried.items()):
             return False
         paths = {change.note.path for change in self._changes if change.note and change.path in self._tried}
         found = await _look_up_notes(contents, paths)
@@ -227,7 +233,9 @@ class ChangeSet:
         no_holder = await self._find_no_holder(changes)
         changed, files, emptied, now = {}, set[str](), set[str](), transaction.retention_time
         notes = await _look_up_notes(transaction.before, {change.note.depends_on for change in changes if change.note})
-        buckets = await transaction.before.look_up_all({change.bucket.path for change in changes if change.bucket})
+        buckets = await transaction.before.look_up_all(
+            {change.bucket.path for change in changes if change.bucket}, recent=True
+        )
         for change in changes:
             status = statuses[change.path]
             if status.above is None and (above := next((one for one in folders_of(change.path) if one in files), None)):
@@ -270,9 +278,12 @@ async def _look_up(contents: CatalogView, changes: Sequence[Change]) -> dict[str
 
     Conflicting files above and below a path are looked up only if the change may make a version visible.
     """
-    views = await contents.look_up_all(change.path for change in changes if not change.arrival)
-    statuses = await contents.survey(one.path for one in changes if one.arrival or views[one.path].markers)
-    return {path: PathStatus(view) for path, view in views.items()} | statuses
+    views = await contents.look_up_all((change.path for change in changes if not change.arrival), recent=True)
+    # A delete marker may also be in the part of a history that was skipped.
+    showing = (one.path for one in changes if one.arrival or views[one.path].markers or views[one.path].summary)
+    statuses = {path: PathStatus(view) for path, view in views.items()} | await contents.survey(showing, recent=True)
+    whole = await contents.look_up_all(one.path for one in changes if one.needs_more_than(statuses[one.path].view))
+    return statuses | {path: replace(statuses[path], view=view) for path, view in whole.items()}
 
 
 async def _look_up_notes(contents: CatalogView, paths: Iterable[str]) -> dict[str, list[Note]]:

@@ -29,6 +29,7 @@ from capsa.core.catalog.histories import HistoryItem, RetainedError
 from capsa.core.catalog.page_lifetimes import page_claims
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.removals import CapRoot, Marker, Tombstone, VersionVector, tombstones_in
+from capsa.core.catalog.summary_writer import is_summary_due, summarise
 from capsa.core.catalog.update import Update, insert
 from capsa.core.claims import RELEASE_CLAIMS_MAX, make_release
 from capsa.core.control.commands import (
@@ -454,7 +455,7 @@ class CatalogTransaction:
             return None
         if not renewing and (self.ended or self._superseded or tombstones_in(self.entries)):
             self.before.check_whole("Nothing can be removed now")
-        await self._note_seen_versions()
+        await self._note_histories()
         waiting = await find_irreplaceable(
             self._recorder.link, [(one.claim, one.successor) for one in self._superseded]
         )
@@ -469,14 +470,27 @@ class CatalogTransaction:
             shares, records, cargo=cargo, more_follow=more_follow, needs_holder=needs_holder, needs_target=needs_target
         )
 
-    async def _note_seen_versions(self) -> None:
-        """Record a version vector for each written or hidden path, so that concurrent writes count as conflicts.
+    async def _note_histories(self) -> None:
+        """Record for each written or hidden path what this computer has seen of its history.
 
-        The vector names the other computers' versions that this computer has seen (`capsa.core.catalog.conflicts`).
+        A version vector names the other computers' versions, so that concurrent writes count as conflicts
+        (`capsa.core.catalog.conflicts`). A summary lets readers skip a long history (`capsa.core.catalog.summaries`).
         """
-        paths = [one.key for one in self.entries if isinstance(one, VersionEntry) and is_tracked(one)]
-        for path, view in (await self.before.look_up_all([*paths, *self._hidden_paths])).items():
+        written = {one.key for one in self.entries if isinstance(one, VersionEntry) and is_tracked(one)}
+        views = await self.before.look_up_all([*written, *self._hidden_paths], recent=True)
+        for path, view in views.items():
             self.add_version_vector(path, vector_for_write(view, self._recorder.owner.device))
+        due = {path: list[Entry]() for path, view in views.items() if path in written and is_summary_due(view)}
+        if not due or not self.before.trusts_summaries:
+            return
+        for entry in self.entries:
+            if entry.key in due:
+                due[entry.key].append(entry)
+        roots = tuple(self.before.roots.values())
+        for path, added in due.items():
+            steps = summarise(roots, views[path], added, dot=self.next_dot, lamport=self.lamport)
+            if (summary := await self.before.drive(steps)) is not None:
+                self.entries.append(summary.as_entry())
 
     async def join_branches(self, ended: Sequence[bytes]) -> bool:
         """Take one step in resolving a forked catalog: merge and commit the next entries of a side branch.

@@ -26,6 +26,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit
 from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.notes import note_on
+from capsa.core.catalog.removals import Remains
 from capsa.core.catalog.view import PathView
 from capsa.core.control.catalog import FindReleased
 from capsa.core.control.commands import StalePuts
@@ -159,7 +160,14 @@ class Catalog:
                 out_of_reach=self._out_of_reach,
             )
 
-        return Change(path, decide, arrival, has_condition=expected is not None, needs_holder=self.needs_holder)
+        return Change(
+            path,
+            decide,
+            arrival,
+            has_condition=expected is not None,
+            needs_holder=self.needs_holder,
+            may_skip=Remains.REPLACEABLE,
+        )
 
     async def add(self, changes: Sequence[Change]) -> list[tuple[Stored, VersionEntry | None]]:
         """Commit versions whose claims are signed; return each outcome, with the catalog entry or None if it failed.

@@ -198,7 +198,8 @@ async def each_copies(
     For files that the local node (`home`) is not responsible for, `prove` asks the members for proofs of storage, and
     `watched` allows the counts that the node keeps for the owner's other computers.
     """
-    async for views in abatched(contents.scan_all(prefix) if all_versions else contents.scan(prefix), BATCH_MAX):
+    scan = contents.scan_all(prefix) if all_versions else contents.scan(prefix, recent=True)
+    async for views in abatched(scan, BATCH_MAX):
         versions = [one for view in views for one in (view.versions if all_versions else view.versions[:1])]
         for copies in with_conflicts(await ask_copies(link, versions, home=home, prove=prove, watched=watched), views):
             yield copies

@@ -147,7 +147,7 @@ async def _by_path(contents: CatalogView, selection: Selection) -> AsyncIterator
     # Unlike the catalog, a snapshot shows a folder even if none of its files could be read.
     is_snapshot = LISTING in contents.roots
     if selection.path:
-        alone = await contents.look_up(selection.path)
+        alone = await contents.look_up(selection.path, recent=True)
         if is_snapshot and alone.metadata and alone.current is None:
             yield alone.metadata[0]
         else:

@@ -132,7 +132,7 @@ class Mover:
         contents = await self._recorder.contents()
         if route.move:
             contents.check_whole(_NOT_NOW)
-        current = route.version or (await contents.look_up(route.source)).current
+        current = route.version or await contents.current(route.source)
         is_folder = bool(await contents.views(PathRange.under(route.source + SEPARATOR), 1))
         if current is None and not is_folder:
             raise nothing_under(route.source)

@@ -182,7 +182,8 @@ async def rewind(files: FileWriter, past: CatalogView, folder: str, progress: Pr
                     failed.add(stored.path)
                 if stored.cap not in folders:
                     yield stored
-        today = await _look_up(files, views) if gone else today
+        # Readers of current versions go by the latest summary, which a thief may have written.
+        today = await _look_up(files, views, recent=True)
         for on_top in (_current, _metadata):
             covered = [
                 RestoreRequest(one, one.key)
@@ -195,8 +196,8 @@ async def rewind(files: FileWriter, past: CatalogView, folder: str, progress: Pr
                     yield stored
 
 
-async def _look_up(files: FileWriter, views: Sequence[PathView]) -> dict[str, PathView]:
-    return await (await files.catalog.contents()).look_up_all(view.path for view in views)
+async def _look_up(files: FileWriter, views: Sequence[PathView], *, recent: bool = False) -> dict[str, PathView]:
+    return await (await files.catalog.contents()).look_up_all((view.path for view in views), recent=recent)
 
 
 def _current(view: PathView) -> Sequence[VersionEntry]:

@@ -11,7 +11,7 @@ from msgspec import Struct
 from capsa.advice import at_terminal
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import Versioning, default_retention, labels_of
-from capsa.core.catalog.removals import Marker
+from capsa.core.catalog.removals import Marker, Remains
 from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.core.ids import ClaimId
@@ -53,6 +53,13 @@ class VersionPolicy(Enum):
         if not may_destroy or versioning is Versioning.ENABLED:
             return cls.ALL
         return cls.UNREPLACEABLE if versioning is Versioning.SUSPENDED else cls.NOTHING
+
+    @property
+    def leaves_alone(self) -> Remains:
+        """The most that a path's history may contain if a change under this policy is to remove nothing from it."""
+        if self is VersionPolicy.NOTHING:
+            return Remains.NOTHING
+        return Remains.VERSIONS if self is VersionPolicy.UNREPLACEABLE else Remains.REPLACEABLE
 
 
 class Edit(Struct, frozen=True):

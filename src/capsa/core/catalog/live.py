@@ -24,15 +24,23 @@ _SKIP_AFTER_DELETED: Final = 8
 class LiveCursor:
     """A cursor over the paths in a range that have a current version, in the union of several catalogs."""
 
-    def __init__(self, roots: Iterable[PageRef | None], paths: PathRange, spent: set[BlockId] | None = None) -> None:
+    def __init__(
+        self,
+        roots: Iterable[PageRef | None],
+        paths: PathRange,
+        spent: set[BlockId] | None = None,
+        *,
+        recent: bool = False,
+    ) -> None:
         """Create a cursor over the existing paths in a range, given the roots of the catalogs' trees.
 
         `spent` caches the ids of the tree pages with only deleted paths. The cursor skips these pages, and adds more.
+        With `recent`, the views may leave out long histories (`PathView.summary`).
         """
         self._roots = tuple(roots)
         self._paths = paths
         self._spent = spent
-        self._cursor = UnionCursor(self._roots, paths)
+        self._cursor = UnionCursor(self._roots, paths, recent=recent)
         self._scout: UnionCursor | None = None
 
     def skip_to(self, path: str) -> None:
@@ -62,10 +70,10 @@ class LiveCursor:
     def _skip_spent(self, after: str, spent: set[BlockId]) -> Steps[None]:
         self._scout = self._scout or UnionCursor(self._roots, self._paths, partial(Cursor, without=spent))
         self._scout.skip_to(after + "\0")
-        if (found := (yield from self._scout.next_entries())) is None:
+        if (found := (yield from self._scout.peek_path())) is None:
             self._cursor = UnionCursor((), self._paths)
         else:
-            self._cursor.skip_to(found[0])
+            self._cursor.skip_to(found)
 
 
 def _note_spent(root: PageRef, dead: PathRange, spent: set[BlockId]) -> Steps[None]:

@@ -39,14 +39,16 @@ class PathStatus(Struct, frozen=True):
         return self.above if self.above is not None or kind is Kind.FOLDER else self.below
 
 
-def survey(roots: Iterable[PageRef | None], paths: Iterable[str]) -> Steps[dict[str, PathStatus]]:
+def survey(
+    roots: Iterable[PageRef | None], paths: Iterable[str], *, recent: bool = False
+) -> Steps[dict[str, PathStatus]]:
     """Look up the history and the file-versus-folder conflicts of each path, in the union of several catalog trees.
 
-    Raises the errors of `Cursor.next_leaf`.
+    With `recent`, views may leave out long histories (`PathView.summary`). Raises the errors of `Cursor.next_leaf`.
     """
     asked = set(paths)
     folders = {folder for path in asked for folder in folders_of(path)}
-    ahead = _LookaheadCursor(roots, asked | folders)
+    ahead = _LookaheadCursor(roots, asked | folders, recent=recent)
     currents: dict[str, VersionEntry] = {}
     views: dict[str, PathView] = {}
     below: dict[str, str] = {}
@@ -88,11 +90,13 @@ def _first_of(path: str, folders: set[str]) -> str | None:
 class _LookaheadCursor:
     """A forward-only cursor over the union of the catalogs, with one path of lookahead."""
 
-    def __init__(self, roots: Iterable[PageRef | None], wanted: Container[str]) -> None:
+    def __init__(self, roots: Iterable[PageRef | None], wanted: Container[str], *, recent: bool) -> None:
         self._wanted = wanted
-        self._cursor = UnionCursor(roots, PathRange())
+        self._cursor = UnionCursor(roots, PathRange(), recent=recent)
+        self._path: str | None = ""
+        """The path at the cursor's position; None at the end."""
         self._view: PathView | None = None
-        self._has_ended = False
+        """The history of that path, if it was needed."""
         self._passed: dict[str, PathView] = {}
         """The histories of requested paths that the cursor has already passed because they have no current version."""
 
@@ -100,7 +104,7 @@ class _LookaheadCursor:
         """Whether the cursor's position proves that nothing is stored at a path, as is usual in a first backup."""
         if place in self._passed:
             return False
-        return self._has_ended if self._view is None else self._view.path[: len(place)] > place
+        return self._path is None or self._path[: len(place)] > place
 
     def first_in(self, paths: PathRange) -> Steps[PathView | None]:
         """Advance to the first stored path in a range that currently exists, and return its version history, or None.
@@ -110,14 +114,19 @@ class _LookaheadCursor:
         """
         if paths.low in self._passed:
             return self._passed.pop(paths.low)
-        if self._view is None or self._view.path < paths.low:
+        if self._path is not None and self._path < paths.low:
             self._cursor.skip_to(paths.low)
-            self._view = yield from self._cursor.next_path()
-        while (view := self._view) is not None and view.path in paths:
+            yield from self._peek()
+        while self._path and self._path in paths:
+            view = self._view = self._view or (yield from self._cursor.next_path())
+            assert view is not None
             if view.current is not None or view.path == paths.low:
                 return view
             if view.path in self._wanted:
                 self._passed[view.path] = view
-            self._view = yield from self._cursor.next_path()
-        self._has_ended = self._view is None
+            yield from self._peek()
         return None
+
+    def _peek(self) -> Steps[None]:
+        self._view = None
+        self._path = yield from self._cursor.peek_path()

@@ -9,6 +9,7 @@ So later features store their data in dots with the sequence number 0, which no 
 | All zeros, and first | The removed versions were moved. | `Tombstone.moved` |
 | A block id and an index | A rename or a share. | `Tombstone.cap_roots` |
 | Index 0, first byte 0x00 | Attributes, or other data. | `Note` |
+| Index 0, first byte 0x80 | Which entries are only history. | `HistorySummary` |
 | Index 0, first byte 0xFE | The versions that a writer has seen. | `VersionVector` |
 | Index 0, first byte 0xFF | The path is hidden. | `Marker` |
 
@@ -17,7 +18,8 @@ docs/specifications/format.md has the exact bytes.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from enum import IntEnum
 from struct import Struct as Layout
 from typing import Final, Self, TypeAlias
 
@@ -31,15 +33,25 @@ MARK_SIZE: Final = 4
 WRITER_SIZE: Final = 23
 """The length of the prefix of a device's id that a version vector stores."""
 
+SUMMARISED_DEVICES_MAX: Final = 64
+"""The maximum number of devices whose entries one `HistorySummary` covers."""
+
 _MOVED: Final = Dot(NodeId(bytes(ID_SIZE)), 0, 0)
 _NOTE_TAG: Final = 0x00
+_SUMMARY_TAG: Final = 0x80
 _VECTOR_TAG: Final = 0xFE
 _MARKER_TAG: Final = 0xFF
 _NOTE_HEADER: Final = Layout(f">{MARK_SIZE}sH")
 _VECTOR_FIELDS: Final = Layout(f">B{WRITER_SIZE}sQ")
 _MARKER_FIELDS: Final = Layout(">B16sq??5x")
-_NOTE_BYTES_PER_DOT: Final = ID_SIZE - 1
-"""How many bytes of a note fit into one dot. One further byte is a counter, which keeps the dots in ascending order."""
+_SUMMARY_HEADER: Final = Layout(">BBq")
+_COVERED_FIELDS: Final = Layout(f">{ID_SIZE}sQQ")
+_SUMMARY_PREFIX: Final = bytes(8)
+_SUMMARY_DEVICE: Final = Layout(f">{len(_SUMMARY_PREFIX)}xQ16s")
+AFTER_SUMMARIES: Final = Dot(NodeId(_SUMMARY_PREFIX + b"\xff" * (ID_SIZE - len(_SUMMARY_PREFIX))), 0, 0)
+"""A dot that sorts after the ids of all summaries of a path, and before the ids of its other entries."""
+_BYTES_PER_DOT: Final = ID_SIZE - 1
+"""How many bytes of data fit into one dot. One further byte is a counter, which keeps the dots in ascending order."""
 
 
 class _Decoded(Struct, frozen=True, gc=False):
@@ -108,12 +120,7 @@ class Note(_Decoded, frozen=True, gc=False):
     content: bytes
 
     def as_entry(self) -> RemovalEntry:
-        data = _NOTE_HEADER.pack(self.mark, len(self.content)) + self.content
-        dots = []
-        for counter, start in enumerate(range(0, len(data), _NOTE_BYTES_PER_DOT), _NOTE_TAG):
-            piece = data[start : start + _NOTE_BYTES_PER_DOT].ljust(_NOTE_BYTES_PER_DOT, b"\0")
-            dots.append(_dot_with(bytes((counter,)) + piece))
-        return self._entry_with(dots)
+        return self._entry_with(_dots_with(_NOTE_TAG, _NOTE_HEADER.pack(self.mark, len(self.content)) + self.content))
 
     def __repr__(self) -> str:
         return f"Note(path={self.path!r}, dot={self.dot!r}, lamport={self.lamport})"
@@ -148,7 +155,56 @@ class Marker(_Decoded, frozen=True, gc=False):
         return self._entry_with([_dot_with(fields)])
 
 
-DecodedRemoval: TypeAlias = Tombstone | Note | VersionVector | Marker
+class Remains(IntEnum):
+    """What the summarised history of a path still contains besides removed entries."""
+
+    NOTHING = 0
+    VERSIONS = 1
+    """Versions or delete markers that are not removed, but none that is replaceable."""
+    REPLACEABLE = 2
+    """Also a version or a delete marker that the next write without versioning removes."""
+
+
+class CoveredEntries(Struct, frozen=True, gc=False):
+    """The entries of one path that one device has written up to some commit."""
+
+    device: NodeId
+    sequence: int
+    """The sequence number of the last of these commits."""
+    count: int
+
+
+class HistorySummary(_Decoded, frozen=True, gc=False):
+    """Says which of a path's entries need not be read to find its current version (`capsa.core.catalog.summaries`)."""
+
+    covered: tuple[CoveredEntries, ...]
+    """The entries that the summary stands for, sorted by device. All have an earlier Lamport time than the summary."""
+    remains: Remains
+    latest_mtime_ns: int
+    """The latest modification time of the versions among these entries."""
+
+    @staticmethod
+    def dot_for(dot: Dot, lamport: int) -> Dot:
+        """Turn the id of a commit's next entry into that of a summary, which sorts first. The latest comes first."""
+        return Dot(NodeId(_SUMMARY_DEVICE.pack(2**64 - 2 - lamport, dot.device)), dot.sequence, dot.index)
+
+    def as_entry(self) -> RemovalEntry:
+        header = _SUMMARY_HEADER.pack(self.remains, len(self.covered), self.latest_mtime_ns)
+        covered = (_COVERED_FIELDS.pack(one.device, one.sequence, one.count) for one in self.covered)
+        return self._entry_with(_dots_with(_SUMMARY_TAG, header + b"".join(covered)))
+
+
+def is_summary_dot(dot: Dot) -> bool:
+    """Whether an entry's id is one from `HistorySummary.dot_for`."""
+    return dot.device.startswith(_SUMMARY_PREFIX)
+
+
+def is_written_by(dot: Dot, device: NodeId) -> bool:
+    """Whether an entry's id is one that a device has given out, also for a summary."""
+    return dot.device == device or (is_summary_dot(dot) and device.startswith(_SUMMARY_DEVICE.unpack(dot.device)[1]))
+
+
+DecodedRemoval: TypeAlias = Tombstone | Note | VersionVector | Marker | HistorySummary
 """What a removal entry can mean. The method `as_entry` of each type is the inverse of `decode_removal`."""
 
 
@@ -162,6 +218,8 @@ def decode_removal(entry: StoredEntry) -> DecodedRemoval | None:
     tag = first.device[0]
     if tag == _NOTE_TAG:
         return _decode_note(entry)
+    if tag == _SUMMARY_TAG:
+        return _decode_summary(entry)
     if tag == _VECTOR_TAG:
         seen = tuple(_VECTOR_FIELDS.unpack(dot.device)[1:] for dot in entry.removes)
         return VersionVector(entry.key, entry.dot, entry.lamport, seen)
@@ -203,9 +261,29 @@ def _decode_tombstone(entry: RemovalEntry) -> Tombstone:
 
 
 def _decode_note(entry: RemovalEntry) -> Note:
-    data = b"".join([dot.device[1:] for dot in entry.removes])
+    data = _data_in(entry)
     mark, size = _NOTE_HEADER.unpack_from(data)
     return Note(entry.key, entry.dot, entry.lamport, mark, data[_NOTE_HEADER.size : _NOTE_HEADER.size + size])
+
+
+def _decode_summary(entry: RemovalEntry) -> HistorySummary | None:
+    data = _data_in(entry)
+    remains, devices, latest_mtime_ns = _SUMMARY_HEADER.unpack_from(data)
+    fields = data[_SUMMARY_HEADER.size :][: devices * _COVERED_FIELDS.size]
+    if remains not in Remains or len(fields) < devices * _COVERED_FIELDS.size:
+        return None
+    covered = tuple(CoveredEntries(*one) for one in _COVERED_FIELDS.iter_unpack(fields))
+    return HistorySummary(entry.key, entry.dot, entry.lamport, covered, Remains(remains), latest_mtime_ns)
+
+
+def _dots_with(tag: int, data: bytes) -> Iterator[Dot]:
+    """Yield the ascending dots that carry data of any length. Their first bytes count up from `tag`."""
+    for counter, start in enumerate(range(0, len(data), _BYTES_PER_DOT), tag):
+        yield _dot_with(bytes((counter,)) + data[start : start + _BYTES_PER_DOT].ljust(_BYTES_PER_DOT, b"\0"))
+
+
+def _data_in(entry: RemovalEntry) -> bytes:
+    return b"".join([dot.device[1:] for dot in entry.removes])
 
 
 def _dot_with(data: bytes) -> Dot:

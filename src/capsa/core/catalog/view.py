@@ -8,16 +8,28 @@ higher still. The union does not depend on the order of the catalogs, or on dupl
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
 from capsa.core.catalog.lineage import Lineage
 from capsa.core.catalog.notes import pin_if_shared, with_note, with_notes
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
-from capsa.core.catalog.removals import Marker, Note, Tombstone, VersionVector, decode_removal, removed_by, shared_roots
+from capsa.core.catalog.removals import (
+    HistorySummary,
+    Marker,
+    Note,
+    Remains,
+    Tombstone,
+    VersionVector,
+    decode_removal,
+    removed_by,
+    shared_roots,
+)
 from capsa.core.catalog.scan import Cursor, PathRange
+from capsa.core.catalog.summaries import latest_summary, read_recent
 from capsa.core.encoding import encode
 
 
@@ -49,6 +61,11 @@ class PathView(Struct, frozen=True):
     vectors: tuple[VersionVector, ...] = ()
     """The records of which versions the writers of this path had seen."""
     removed_markers: tuple[Marker, ...] = ()
+    summary: HistorySummary | None = None
+    """If set, the view has only the entries that this summary does not cover. A reader must ask for that with `recent`.
+
+    `current`, `hidden`, `metadata`, `snapshots` and the conflicts are then the same as in the whole history.
+    """
 
     @classmethod
     def of(cls, path: str, entries: Iterable[StoredEntry]) -> PathView:
@@ -105,6 +122,10 @@ class PathView(Struct, frozen=True):
             removed_markers=tuple(one for one in decoded if isinstance(one, Marker) and one.dot in ended),
         )
 
+    def is_after_history(self, mtime_ns: int) -> bool:
+        """Whether no version that this view leaves out was modified at the given time, or later."""
+        return self.summary is None or self.summary.latest_mtime_ns < mtime_ns
+
     @property
     def readable(self) -> tuple[VersionEntry, ...]:
         """Return the entries whose content can be fetched: all versions, and the newest folder metadata."""
@@ -144,6 +165,18 @@ def _age(entry: Entry) -> tuple[int, Dot, bytes]:
     return entry.lamport, entry.dot, encode(entry)
 
 
+def _view_after(roots: Sequence[PageRef | None], summary: HistorySummary) -> Steps[PathView | None]:
+    """Return the view of the entries that a summary does not cover; None if these do not decide what is current."""
+    if (entries := (yield from read_recent(roots, summary))) is None:
+        return None
+    view = PathView.of(summary.path, entries)
+    # A restored version keeps its Lamport time, and a concurrent one may be older too. Their places are in the history.
+    times = [*(one.lamport for one in (*view.versions, *view.metadata)), *(one.lamport for one in view.markers)]
+    if any(time < summary.lamport for time in times) or not (view.versions or summary.remains is Remains.NOTHING):
+        return None
+    return replace(view, summary=summary)
+
+
 class UnionCursor:
     """A cursor that reads a range of paths, in order, from the union of several catalog trees."""
 
@@ -152,8 +185,13 @@ class UnionCursor:
         roots: Iterable[PageRef | None],
         paths: PathRange,
         cursor: Callable[[PageRef | None, PathRange], Cursor] = Cursor,
+        *,
+        recent: bool = False,
     ) -> None:
-        self._sources = [_Source(cursor(root, paths)) for root in roots]
+        """Create the cursor. With `recent`, its views may leave out a long history (`PathView.summary`)."""
+        self._roots = tuple(roots)
+        self._recent = recent
+        self._sources = [_Source(cursor(root, paths)) for root in self._roots]
 
     def skip_to(self, path: str) -> None:
         """Advance the cursor past all paths that sort before the given path."""
@@ -162,19 +200,31 @@ class UnionCursor:
 
     def next_path(self) -> Steps[PathView | None]:
         """Return the merged history of the next path; None at the end. Raises the errors of `Cursor.next_leaf`."""
-        found = yield from self.next_entries()
-        return found and PathView.of(*found)
+        if (path := (yield from self.peek_path())) is None:
+            return None
+        if self._recent:
+            firsts = [one.ahead[0] for one in self._sources if one.ahead and one.ahead[0].key == path]
+            if (summary := latest_summary(firsts)) and (view := (yield from _view_after(self._roots, summary))):
+                self.skip_to(path + "\0")
+                return view
+        return PathView.of(path, (yield from self._take_entries(path)))
 
     def next_entries(self) -> Steps[tuple[str, list[StoredEntry]] | None]:
         """Return the next path with its raw entries from all trees; None at the end."""
+        path = yield from self.peek_path()
+        return None if path is None else (path, (yield from self._take_entries(path)))
+
+    def peek_path(self) -> Steps[str | None]:
+        """Return the next path without advancing, and without reading its history; None at the end."""
         path: str | None = None
         for source in self._sources:
             if not source.ahead:
                 yield from source.fill()
             if source.ahead and (path is None or source.ahead[0].key < path):
                 path = source.ahead[0].key
-        if path is None:
-            return None
+        return path
+
+    def _take_entries(self, path: str) -> Steps[list[StoredEntry]]:
         entries: list[StoredEntry] = []
         for source in self._sources:
             while source.ahead and source.ahead[0].key == path:
@@ -182,7 +232,7 @@ class UnionCursor:
                 # The entries of this path may continue in the next leaf.
                 if not source.ahead:
                     yield from source.fill()
-        return path, entries
+        return entries
 
     def next_paths(self, count: int) -> Steps[list[PathView]]:
         """Return the histories of the next `count` paths, or fewer at the end.
@@ -212,32 +262,48 @@ class _Source:
         self.ahead += yield from self._cursor.next_leaf()
 
 
-def look_up(roots: Iterable[PageRef | None], path: str) -> Steps[PathView]:
+def look_up(roots: Iterable[PageRef | None], path: str, *, recent: bool = False) -> Steps[PathView]:
     """Return one path's history, possibly empty, from several catalog trees.
 
-    Raises the errors of `Cursor.next_leaf`.
+    With `recent`, the view may leave out a long history (`PathView.summary`). Raises the errors of `Cursor.next_leaf`.
     """
-    paths, entries = PathRange.only(path), list[StoredEntry]()
-    ahead: list[Place | PageRef] = [root for root in roots if root is not None]
-    while ahead:
+    roots, paths, entries = tuple(roots), PathRange.only(path), list[StoredEntry]()
+    firsts, unread = list[StoredEntry](), list[Place | PageRef]()
+    for root in filter(None, roots):
+        ahead: list[Place | PageRef] = [root]
+        found = yield from _read_leaves(ahead, paths, only_first=recent)
+        entries += found
+        firsts += found[:1]
+        unread += ahead
+    if recent and (summary := latest_summary(firsts)) and (view := (yield from _view_after(roots, summary))):
+        return view
+    entries += yield from _read_leaves(unread, paths, only_first=False)
+    return PathView.of(path, entries) if entries else PathView(path, (), (), 0)
+
+
+def _read_leaves(ahead: list[Place | PageRef], paths: PathRange, *, only_first: bool) -> Steps[list[StoredEntry]]:
+    """Take subtrees from a stack, and return their entries in a range: all, or those of the first leaf that has any."""
+    entries: list[StoredEntry] = []
+    while ahead and not (only_first and entries):
         page, below = yield from fetch_at(ahead.pop())
         if isinstance(page, Inner):
             ahead += reversed(paths.places_in(page, below))
         else:
             entries += paths.entries_in(page)
-    return PathView.of(path, entries) if entries else PathView(path, (), (), 0)
+    return entries
 
 
-def look_up_all(roots: Iterable[PageRef | None], paths: Iterable[str]) -> Steps[dict[str, PathView]]:
-    """Return many paths' histories in one pass over several catalog trees. Raises the errors of `Cursor.next_leaf`."""
-    cursor = UnionCursor(roots, PathRange())
-    found: PathView | None = None
-    ended = False
+def look_up_all(
+    roots: Iterable[PageRef | None], paths: Iterable[str], *, recent: bool = False
+) -> Steps[dict[str, PathView]]:
+    """Return many paths' histories in one pass over several catalog trees, as `look_up` would return each."""
+    cursor = UnionCursor(roots, PathRange(), recent=recent)
+    following: str | None = ""
     views: dict[str, PathView] = {}
     for path in sorted(set(paths)):
-        if not ended and (found is None or found.path < path):
+        if following is not None and following < path:
             cursor.skip_to(path)
-            found = yield from cursor.next_path()
-            ended = found is None
-        views[path] = found if found is not None and found.path == path else PathView.of(path, ())
+            following = yield from cursor.peek_path()
+        found = (yield from cursor.next_path()) if path and following == path else None
+        views[path] = found or PathView(path, (), (), 0)
     return views

@@ -17,7 +17,7 @@ from capsa.frontends.s3.operations import Call
 
 async def find_version(call: Call, name: str, wanted: str | None, right: Right = Right.READ) -> VersionEntry:
     """Return an object's version with the id `wanted`, or its current version for None; raise `S3Error` if missing."""
-    layers = await call.view.layers(name, right)
+    layers = await call.view.layers(name, right, recent=wanted is None)
     found = next((one for one in layers if wanted is None or id_of(one) == wanted), None)
     if found is not None and not isinstance(found, Marker):
         return found
