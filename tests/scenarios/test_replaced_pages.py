@@ -233,31 +233,38 @@ def test_a_head_that_only_a_sleeping_node_has_kept_leads_to_a_refusal_and_not_to
 @pytest.mark.safety
 def test_a_slow_update_of_a_target_gets_the_pages_of_its_heads_while_writes_go_on(tmp_path, monkeypatch):
     async def main(world):
-        ann = Household(world, tmp_path)
+        ann = Household(world, tmp_path, friends=["ben"])
         await ann.grid.gather()
         await ann.add(ann.usb)
-        await asyncio.sleep(60 - ann.grid.host("ann").clock.now() % 60)
+        written = []
+        plan_part, copy_all, first_and_copied = TargetUpdater._plan_part, TargetUpdater._copy_all, []
 
-        async def write(prefix):
-            for number in range(8):
-                await ann.put(f"{prefix}{number}", size=10)
+        async def write(seconds):
+            for _ in range(seconds):
+                written.append(f"event {len(written)}")
+                await ann.put(written[-1], size=10)
                 await asyncio.sleep(1)
 
-        plan_part, plans = TargetUpdater._plan_part, []
-
         async def plan_slowly(*arguments):
-            if not plans:
-                plans.append(arguments)
-                await write("later")
-                await asyncio.sleep(SETTLED)
+            monkeypatch.setattr(TargetUpdater, "_plan_part", plan_part)
+            await write(20)
+            await asyncio.sleep(SETTLED)
             return await plan_part(*arguments)
 
-        monkeypatch.setattr(TargetUpdater, "_plan_part", plan_slowly)
-        await write("first")
-        await ann.sync()
-        monkeypatch.undo()
-        assert plans
+        async def copy_amid_writes(updater, *arguments):
+            monkeypatch.setattr(TargetUpdater, "_copy_all", copy_all)
+            monkeypatch.setattr(TargetUpdater, "_plan_part", plan_slowly)
+            await asyncio.sleep(60 - ann.grid.host("ann").clock.now() % 60)
+            await write(5)
+            first_and_copied.extend([updater.heads(), await copy_all(updater, *arguments)])
+            return first_and_copied[-1]
+
+        monkeypatch.setattr(TargetUpdater, "_copy_all", copy_amid_writes)
+        await write(1)
+        await asyncio.sleep(2 * SETTLED)
         # If the pages were gone, the update would have to begin again with later heads, and might never end.
-        assert sorted((await ann.recovered()).files) == [f"first{number}" for number in range(8)]
+        first, copied = first_and_copied
+        assert copied == first
+        assert sorted((await ann.recovered()).files) == sorted(written)
 
     simulate(main, 0)

@@ -88,7 +88,7 @@ class ReplacedPages(Component):
             chains = {*self._released, *await self._on_disk(self._users.chains)}
             if not chains or not await self._collector.may_skip_bin():
                 return
-            for owner in sorted({owner for owner, _ in self._released}):
+            for owner in sorted({owner for owner, _ in chains}):
                 await self._on_disk(self._state.old_heads.thin_bursts, owner, self._clock.now())
         except CapsaError as error:
             _log.warning("garbage collection postponed: %s", error.message)
