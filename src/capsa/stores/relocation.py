@@ -11,7 +11,7 @@ A moved record ends up after newer records, so a rebuild of the index replays th
 - Deletion records are not moved. If an older copy of a deleted block still exists, a rebuilt index knows the block
   again, and garbage collection deletes it once more. If the block was put again, its new record is the live one.
 
-The clock is not trusted: a claim part that ever had a retention period is never dropped.
+The clock is not trusted: a claim part that ever had a retention period is dropped only by a confirmed time.
 """
 
 from __future__ import annotations
@@ -112,6 +112,14 @@ class RecordMover:
             if spent:
                 self._index.drop_parts(list(spent))
             return sum(record_size(header.length) for header, _ in fresh)
+
+    def drop_spent_parts(self, digests: Sequence[bytes], retention_time: float) -> None:
+        """Remove those of the given claim parts from the index that protect nothing at a confirmed Unix time.
+
+        Their records then count as dead, so that a segment which has little else is compacted.
+        """
+        with self._guarded_write():
+            self._index.drop_parts(self._index.spent_parts(digests, retention_time))
 
     def persist(self) -> bool:
         """Checkpoint the index, so that it survives power loss. Returns False if this must be tried again later."""

@@ -57,6 +57,8 @@ from capsa.stores.tables.sums import PartSum
 
 _DROPPED_MAX: Final = 4096
 """The maximum number of blocks or claims that one job drops, so that other writes need not wait for all of them."""
+_PARTS_AT_ONCE: Final = 1024
+"""The number of claim parts that one job examines or forgets."""
 _BATCH_SHRINK_FACTOR: Final = 4
 """The factor by which a batch of deletions shrinks when the disk is too full to record it."""
 _BATCH_SIZE: Final = 32 * 1024 * 1024
@@ -341,6 +343,22 @@ class SegmentStore:
                 done += step
                 step = min(2 * step, _DROPPED_MAX)
         return submitted
+
+    async def drop_spent_parts(self, retention_time: float) -> None:
+        """Forget the claim parts whose claims have all ended, and whose blocks are all gone. The releases stay.
+
+        `retention_time` is the Unix time up to which retention has certainly ended.
+        """
+        if self._mover is None:
+            raise closed_error()
+        after, find = 0, self._reading.index.find_spent_parts
+        while True:
+            spent, after = await self._read(find, after, _PARTS_AT_ONCE, retention_time)
+            if spent:
+                with translating_store_errors():
+                    await self._workers.run(Lane.DISK, self._mover.drop_spent_parts, spent, retention_time)
+            if not after:
+                return
 
     async def _free_space(self) -> int:
         """Free disk space with one step of compaction, and return the bytes freed.

@@ -14,6 +14,7 @@ from capsa.core.ids import NodeId
 from capsa.errors import DiskError, IntegrityError, NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.node.state.claims import NEWEST
+from capsa.node.state.signed_heads import mark_of
 
 _CHAIN: Final = "chain"
 _FOREIGN: Final = "foreign head "
@@ -84,7 +85,16 @@ class CatalogChainStore(Component):
         return bool(await self._on_disk(self._foreign, unknown))
 
     def _foreign(self, heads: Sequence[Head]) -> list[Head]:
-        return [head for head in heads if self._state.value(_name(head.digest)) is None]
+        return [head for head in heads if head.digest not in self._state.signed_heads]
+
+    async def shorten_marks(self, current: Iterable[Head]) -> None:
+        """Shorten the marks of the heads that this node has signed, except those of the `current` heads."""
+        marks, spared = self._state.signed_heads, {head.digest for head in (*current, *self.own.branches)}
+        after = b""
+        while digests := await self._on_disk(marks.find_long, after):
+            if superseded := [digest for digest in digests if digest not in spared]:
+                await self._on_disk(marks.shorten, superseded)
+            after = digests[-1]
 
     def values_after(
         self, head: Head, has: Callable[[Head], bool], offered: Iterable[bytes]
@@ -95,7 +105,7 @@ class CatalogChainStore(Component):
         head. `offered` lists the digests of further, uncommitted heads that this node has signed.
         """
         after = self.own.publish(head, has)
-        values = {_name(digest): b"" for digest in (head.digest, head.previous, *offered)}
+        values = {mark_of(digest): b"" for digest in (head.digest, head.previous, *offered)}
         return after, {_CHAIN: encode(StoredChain.of(after)), **values}
 
     async def move(self, device: NodeId, statements: tuple[bytes, ...]) -> None:
@@ -133,10 +143,5 @@ def values_of_new_chain(chain: OwnChain, offered: Iterable[Head]) -> dict[str, b
 
     `offered` are the heads that this node has signed, but never committed.
     """
-    signed = {_name(head.digest): b"" for head in (*chain.branches, *offered)}
+    signed = {mark_of(head.digest): b"" for head in (*chain.branches, *offered)}
     return {_CHAIN: encode(StoredChain.of(chain)), **signed}
-
-
-def _name(head: bytes) -> str:
-    """Return the `state.db` key that marks the catalog head with this digest as signed by this node."""
-    return f"head {head.hex()}"

@@ -24,6 +24,7 @@ from capsa.node.state.offloaded import OffloadedClaims
 from capsa.node.state.old_heads import OldHeads
 from capsa.node.state.page_users import PageUsers
 from capsa.node.state.proofs import RecentProofs
+from capsa.node.state.signed_heads import SignedHeads
 from capsa.node.state.target_parts import TARGET_PARTS, TargetParts
 from capsa.stores.disk import Disk, closed_on_failure
 from capsa.stores.pins import PinnedFiles
@@ -74,6 +75,7 @@ class State:
         self.old_heads = OldHeads(self.database)
         self.page_users = PageUsers(self.database)
         self.proofs = RecentProofs(self.database)
+        self.signed_heads = SignedHeads(self.database)
         self.target_parts = TargetParts(self.database)
         self._stamps = BufferedTable(self.database, "stamps")
         self.database.write(self._prepare)

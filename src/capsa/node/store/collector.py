@@ -133,6 +133,8 @@ class Collector(Component):
                 await self._process_in_batches(self._collectable, self._bin, self._clocks.allowance)
                 if discarding:
                     await self._thin_old_heads()
+                    await self._drop_spent_parts()
+                    await self._members.chain.shorten_marks(self._members.gossip.heads())
         except CapsaError as error:
             _log.warning("garbage collection postponed: %s", error.message)
             return False
@@ -245,6 +247,10 @@ class Collector(Component):
         """Leave out the unclaimed blocks that a running put has skipped while they were still claimed."""
         reused = await self._active.reused_blocks() if blocks else set()
         return [block for block in blocks if block not in reused]
+
+    async def _drop_spent_parts(self) -> None:
+        now = self._clock.now()
+        await self._segments.drop_spent_parts(await self.bin_clock.retention_time(now, self._clocks.allowance(now)))
 
     async def _thin_old_heads(self) -> None:
         ripe = await self.bin_clock.expiry_cutoff(now := self._clock.now())
@@ -385,6 +391,8 @@ class Collector(Component):
             )
             after = await self._store.stats()
             size_bytes += max(0, before.binned_size_bytes - after.binned_size_bytes)
+            with suppress(NoSpaceError):
+                await self._drop_spent_parts()
             if blocks:
                 await self._storage.guests.measure()
         freed = given = await self._compact()

@@ -63,6 +63,12 @@ SELECT blocks.id FROM ({{}}) CROSS JOIN blocks USING (number)
 WHERE blocks.segment <> 0 AND {is_covered(_IS_OWNERS)} AND NOT {_KEPT}
     AND NOT {is_covered(f"NOT {_IS_OWNERS} OR {_IS_PAGE} OR retain_until > :retention_time")} LIMIT :limit
 """
+_IN_PART: Final = "items.item >= parts.item AND items.item < parts.item + parts.items"
+_IS_SPENT: Final = f"""
+NOT EXISTS (SELECT 1 FROM items WHERE {_IN_PART} AND (released = 0 OR retain_until > :now))
+AND NOT EXISTS (SELECT 1 FROM items CROSS JOIN cover USING (item) CROSS JOIN blocks USING (number)
+                WHERE {_IN_PART} AND blocks.segment <> 0)
+"""
 _BLOCKS_IN_SEGMENT: Final = """
 SELECT blocks.number, offset, length FROM loads
     CROSS JOIN blocks ON blocks.number BETWEEN max(loads.first, ?2 + 1) AND loads.last
@@ -441,16 +447,19 @@ class Queries:
         """
         if not digests:
             return []
-        rows = self._db.execute(
-            """SELECT digest FROM carray(?) AS asked CROSS JOIN parts ON digest = asked.value WHERE
-               NOT EXISTS (SELECT 1 FROM items WHERE item >= parts.item AND item < parts.item + parts.items
-                           AND (released = 0 OR retain_until > ?))
-               AND NOT EXISTS (SELECT 1 FROM cover CROSS JOIN blocks USING (number)
-                               WHERE item >= parts.item AND item < parts.item + parts.items AND blocks.segment <> 0)""",
-            (apsw.carray(tuple(digests)), now),
-        )
+        sql = f"SELECT digest FROM carray(:digests) AS asked CROSS JOIN parts ON digest = asked.value WHERE {_IS_SPENT}"
+        rows = self._db.execute(sql, {"digests": apsw.carray(tuple(digests)), "now": now})
         spent = {row[0] for row in rows}
         return [digest for digest in digests if digest in spent]
+
+    def find_spent_parts(self, after: int, count: int, now: float) -> tuple[list[bytes], int]:
+        """Return the `spent_parts` among the `count` claim parts whose row numbers follow `after`.
+
+        The second result is the `after` for the next call; it is 0 if no parts were left.
+        """
+        sql = f"SELECT part, iif({_IS_SPENT}, digest, NULL) FROM parts WHERE part > :after ORDER BY part LIMIT :count"
+        rows = list(self._db.execute(sql, {"after": after, "count": count, "now": now}))
+        return [digest for _, digest in rows if digest], rows[-1][0] if rows else 0
 
     def listed(self, position: int, limit: int) -> list[ListedRecord]:
         """Return up to `limit` stored blocks, claim parts and releases after the cursor `position`, which starts at 0.
