@@ -639,6 +639,14 @@ class KeptHeads(Message, frozen=True, array_like=True):
     """If given, the head with this number and all later ones count as in use too."""
 
 
+class PagesReplaced(Request[Pong], frozen=True, array_like=True):
+    """Tell a node that a head of the caller's owner has replaced catalog pages, whose release will follow later."""
+
+    code = 94
+    sequence: Count
+    claims: Claims16
+
+
 class GetSums(Request["Sums"], frozen=True, array_like=True):
     """Ask a node for the checksums of an owner's blocks that it stores (`capsa.core.copies.inventories`).
 

@@ -51,6 +51,7 @@ from capsa.core.messages import (
     Missed,
     NameFound,
     Notice,
+    PagesReplaced,
     Parts,
     PassedOn,
     PassOn,
@@ -125,6 +126,7 @@ class PeerHandlers(Component):
         self._orphans = replication.orphans
         self._unclaimed = UnclaimedPuts()
         self._reading_whole = asyncio.Lock()
+        self._replaced_pages = maintenance.replaced_pages
         self._reading_heads = asyncio.Lock()
         self._handlers: Handlers = {
             Ping: self._ping,
@@ -157,6 +159,7 @@ class PeerHandlers(Component):
             GetKeptSize: maintenance.balances.tell,
             GetOldHeads: self._get_old_heads,
             GetKeptHeads: maintenance.replaced_pages.answer,
+            PagesReplaced: self._pages_replaced,
             GetSums: replication.sums.tell,
             GetPartSums: replication.sums.answer_part_sums,
             GetPartHolders: replication.last_count.answer_part_holders,
@@ -445,6 +448,10 @@ class PeerHandlers(Component):
         # These requests are expensive, so they run one at a time.
         async with self._reading_heads:
             return await self._on_disk(self._state.old_heads.reply, self._owner_of(session), message.before), ()
+
+    async def _pages_replaced(self, session: Session, message: PagesReplaced, payload: memoryview) -> Answer:
+        self._replaced_pages.note_replaced(self._owner_of(session), message, is_from_elsewhere=True)
+        return Pong(), ()
 
     async def _get_releases(self, session: Session, message: GetReleases, payload: memoryview) -> Answer:
         return await self._releases.answer(message), ()

@@ -1,8 +1,8 @@
 """Decide, without the owner's keys, whether any kept head still needs a catalog page that was replaced.
 
 A page belongs to the trees of consecutive heads of one device. The first of these is named in the page's claim id,
-which was signed before any theft of the keys. The last is at most the newest head that the node knew when the page's
-release arrived. Neither bound can be narrowed by anything that is signed later.
+which was signed before any theft of the keys. The last is at most the newest head that the node knew when it first
+heard that the page was replaced. Neither bound can be narrowed by anything that is signed later.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from capsa.core.gossip.sync import Learned, with_head_request
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.statements import CHAIN_NAME
-from capsa.core.messages import LIST_MAX, Done, Sync
+from capsa.core.messages import LIST_MAX, Done, PagesReplaced, Sync
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.quorum.votes import Ballot, Proposal
 from capsa.errors import (
@@ -38,6 +38,7 @@ from capsa.node.members.node_lists import name_nodes
 from capsa.node.members.own_chain import sequence_key
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import PageChange, PageStatus
+from capsa.node.store.replaced_pages import ReplacedPages
 from capsa.node.targets.keeper import TargetKeeper
 from capsa.node.targets.writes import NoTargetError
 from capsa.runtime import flat_task_group
@@ -105,9 +106,15 @@ class CatalogHandlers(Component):
     """Handles the control requests that read or publish catalog heads."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        replication: ReplicationStack,
+        replaced_pages: ReplacedPages,
+        targets: TargetKeeper,
     ) -> None:
         super().__init__(context)
+        self._replaced_pages = replaced_pages
         self._writes = targets.writes
         self._members = peers.members
         self._gossiper = peers.gossiper
@@ -336,6 +343,8 @@ class CatalogHandlers(Component):
             await self._members.publish(head, request.closes, withheld, change, request.folds)
         finally:
             self._releases.may_withhold |= bool(withheld)
+        if request.replaced:
+            self._replaced_pages.announce(PagesReplaced(head.sequence, tuple(request.replaced[:LIST_MAX])))
 
     def _news_of(self, head: Head) -> Sync:
         return replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)

@@ -107,7 +107,7 @@ class CommandHandlers(Component):
         self._pacer = FetchPacer()
         self.was_asked_to_change = False
         """Whether any command has sent a modifying request since the node started."""
-        self._catalog = CatalogHandlers(context, peers, replication, targets)
+        self._catalog = CatalogHandlers(context, peers, replication, maintenance.replaced_pages, targets)
         self._puts = PutHandlers(context, peers, replication, maintenance, targets)
         self._departure = DepartureHandlers(context, peers, replication)
         self._transfers = replication.transfers

@@ -10,8 +10,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections import defaultdict
-from collections.abc import Mapping
+from collections import defaultdict, deque
+from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Final
 
@@ -19,20 +19,26 @@ from capsa.core.batches import batched
 from capsa.core.catalog.old_heads import BURSTS_THINNED_SECONDS
 from capsa.core.catalog.page_lifetimes import KeptSequences, Lifetime, TaggedChain, lifetime_of, tag_in, tag_of_device
 from capsa.core.claims import ReleaseNote
-from capsa.core.ids import ClaimId, OwnerId
-from capsa.core.messages import KEPT_HEADS_MAX, LIST_MAX, GetKeptHeads, KeptHeads
+from capsa.core.ids import ClaimId, NodeId, OwnerId
+from capsa.core.messages import KEPT_HEADS_MAX, LIST_MAX, GetKeptHeads, KeptHeads, PagesReplaced
 from capsa.errors import CapsaError, UnknownKindError
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
+from capsa.node.periodic import PeriodicWorker
 from capsa.node.store.collector import Collector
-from capsa.runtime import in_parallel, loop_time, wait_at_most
+from capsa.runtime import concurrently, in_parallel, loop_time, wait_at_most
+from capsa.suppression import suppress_and_log
 
 _PASS_SECONDS: Final = 60.0
 """The interval between passes while pages are being replaced."""
 _RELEASED_MAX: Final = 100_000
 """The most released pages of one device that wait in memory for the next pass."""
+_ANNOUNCED_MAX: Final = 1024
+_UNANNOUNCED_MAX: Final = 8
+_ANNOUNCING_SECONDS: Final = 0.5
+"""How long a slow node may delay the next announcement, which is useful only if it arrives soon."""
 _USERS_AT_ONCE: Final = 64
 
 _log = logging.getLogger(__name__)
@@ -50,30 +56,74 @@ class ReplacedPages(Component):
         self._collector = collector
         self._released: defaultdict[TaggedChain, dict[ClaimId, Lifetime]] = defaultdict(dict)
         """The pages that were released since the last pass. After a crash, they wait for the bin's period."""
+        self._announced: defaultdict[TaggedChain, dict[ClaimId, Lifetime]] = defaultdict(dict)
+        """The pages that are known to be replaced, but are not released yet."""
+        self._unannounced = deque[PagesReplaced](maxlen=_UNANNOUNCED_MAX)
+        self._announcer = PeriodicWorker(self._send_announcements, pause=None, log=_log, failure="pages not announced")
         self._last_release = -math.inf
         self._has_news = asyncio.Event()
         self._answering = asyncio.Lock()
 
     def note_release(self, note: ReleaseNote, is_from_elsewhere: bool) -> None:
-        """Record the lifetimes of the catalog pages among the claims of a release that has just arrived.
-
-        Only this node can tell that it has replaced one of its own pages. A release of such a page that comes from
-        elsewhere was signed by a thief, or by another copy of this data directory.
-        """
-        own_chain = self._config.owner, tag_of_device(self._members.chain.own.device)
-        newest: dict[bytes, int] = {}
-        for claim in note.claims:
-            if (tag := tag_in(claim)) is None or (is_from_elsewhere and (note.owner, tag) == own_chain):
-                continue
-            chain = note.owner, tag
-            if tag not in newest:
-                newest[tag] = max(self._current_sequences(chain), default=0)
-            if (lifetime := lifetime_of(claim, newest[tag])) and len(self._released[chain]) < _RELEASED_MAX:
-                self._released[chain].setdefault(claim, lifetime)
+        """Record the lifetimes of the catalog pages among the claims of a release that has just arrived."""
+        for chain, claim, lifetime in self._find_lifetimes(note.owner, note.claims, 0, is_from_elsewhere):
+            if len(self._released[chain]) < _RELEASED_MAX:
+                self._released[chain].setdefault(claim, self._announced[chain].pop(claim, lifetime))
                 self._last_release = loop_time()
                 self._has_news.set()
 
+    def announce(self, replaced: PagesReplaced) -> None:
+        """Tell all nodes of pages that a commit of this node has just replaced, but has not released.
+
+        A busy writer releases the pages of many commits together. They would all seem to be part of its last head.
+        """
+        self.note_replaced(self._config.owner, replaced, is_from_elsewhere=False)
+        if not self._members.table.probing:
+            self._unannounced.append(replaced)
+            self._announcer.wake()
+
+    def note_replaced(self, owner: OwnerId, replaced: PagesReplaced, *, is_from_elsewhere: bool) -> None:
+        """Record the lifetimes of the pages that a node of their owner has announced as replaced."""
+        claims = map(ClaimId, replaced.claims)
+        for chain, claim, lifetime in self._find_lifetimes(owner, claims, replaced.sequence, is_from_elsewhere):
+            announced = self._announced[chain]
+            announced.setdefault(claim, lifetime)
+            if len(announced) > _ANNOUNCED_MAX:
+                del announced[next(iter(announced))]
+
+    def _find_lifetimes(
+        self, owner: OwnerId, claims: Iterable[ClaimId], sequence: int, is_from_elsewhere: bool
+    ) -> Iterator[tuple[TaggedChain, ClaimId, Lifetime]]:
+        """Yield the lifetimes of pages that are said to be replaced by now, or by the head with a sequence number.
+
+        Only this node can tell that it has replaced one of its own pages. If that is said elsewhere, it comes from a
+        thief, or from another copy of this data directory.
+        """
+        own_chain = self._config.owner, tag_of_device(self._members.chain.own.device)
+        newest: dict[bytes, int] = {}
+        for claim in claims:
+            if (tag := tag_in(claim)) is None or (is_from_elsewhere and (owner, tag) == own_chain):
+                continue
+            if tag not in newest:
+                newest[tag] = max(self._current_sequences((owner, tag)), default=0)
+            if newest[tag] and (lifetime := lifetime_of(claim, max(newest[tag], sequence - 1))):
+                yield (owner, tag), claim, lifetime
+
     async def run(self) -> None:
+        """Announce and delete replaced pages until cancelled."""
+        await concurrently((self._announcer.run(), self._collect_periodically()))
+
+    async def _send_announcements(self) -> None:
+        async def tell(node: NodeId) -> None:
+            with suppress_and_log(CapsaError, TimeoutError, reason="That node only keeps the pages for longer."):
+                async with asyncio.timeout(_ANNOUNCING_SECONDS):
+                    await self._links.ask(node, replaced)
+
+        while self._unannounced:
+            replaced = self._unannounced.popleft()
+            await in_parallel(tell, self._links.connected())
+
+    async def _collect_periodically(self) -> None:
         """Run a pass every minute while pages are being replaced, and otherwise as often as garbage collection."""
         while True:
             if loop_time() - self._last_release > BURSTS_THINNED_SECONDS:
