@@ -102,7 +102,7 @@ if TYPE_CHECKING:
         WatchedFolder,
     )
     from capsa.api.search.find import FindArguments, FoundFile
-    from capsa.api.search.usage import DiskUsage, UsedFolder
+    from capsa.api.search.usage import ClusterRoom, DiskUsage, UsedFolder
     from capsa.api.snapshots.listing import Snapshot
     from capsa.api.snapshots.point_in_time import Change, FileThen
     from capsa.api.targets.addresses import BucketArguments
@@ -130,6 +130,7 @@ __all__ = [
     "BucketUsage",
     "Change",
     "Client",
+    "ClusterRoom",
     "Compaction",
     "Computer",
     "CopiedFile",

@@ -68,21 +68,30 @@ async def ask_replication(
 
 async def locate_versions(link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId) -> list[Replication]:
     """Return where each version is stored. For other computers' versions, wait until the node has asked the members."""
-    if any(version.dot.device != home for version in versions):
-        await wait_for_census(link)
-    blocks = {version.claim: version.blocks for version in versions if version.dot.device != home}
+    blocks = await count_foreign_blocks(link, versions, home=home)
     found = await ask_replication(link, (version.claim for version in versions), blocks)
     return [found[version.claim] for version in versions]
 
 
-async def find_irreplaceable(link: ControlClient, changes: Collection[Sequence[ClaimId]]) -> set[ClaimId]:
+async def count_foreign_blocks(
+    link: ControlClient, versions: Iterable[VersionEntry], *, home: NodeId
+) -> dict[ClaimId, int]:
+    """Return the `blocks` for `ask_replication` of other computers' versions, once the node has asked about these."""
+    if blocks := {version.claim: version.blocks for version in versions if version.dot.device != home}:
+        await wait_for_census(link)
+    return blocks
+
+
+async def find_irreplaceable(
+    link: ControlClient, changes: Collection[Sequence[ClaimId]], blocks: Mapping[ClaimId, int] | None = None
+) -> set[ClaimId]:
     """Return the old claims (pins on blocks) that must stay, because their replacements have too few copies.
 
     Each item of `changes` is an old claim followed by the claims that are to keep its data. This check precedes every
     automatic release. An old claim may go only if, in each of its items, one replacement is live and has either its
-    wanted number of remote copies or as many as the old claim.
+    wanted number of remote copies or as many as the old claim. `blocks` is as in `ask_replication`.
     """
-    found = await ask_replication(link, (claim for change in changes for claim in change))
+    found = await ask_replication(link, (claim for change in changes for claim in change), blocks)
     return {old for old, *others in changes if not any(found[new].can_replace(found[old]) for new in others)}
 
 

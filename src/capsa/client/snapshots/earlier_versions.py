@@ -9,13 +9,13 @@ snapshot that the keep rules forget. That version stays in the catalog until a n
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
 
 from capsa.client.commit.changes import VERSIONS_MAX
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
-from capsa.client.copies.replication import find_irreplaceable
+from capsa.client.copies.replication import count_foreign_blocks, find_irreplaceable
 from capsa.client.listings.pages import ListingPages
 from capsa.client.listings.patch import Notes
 from capsa.client.listings.snapshots import StoredSnapshot
@@ -78,6 +78,7 @@ class EarlierVersions:
     def __init__(self, recorder: Recorder, notes: Notes, staying: NeededData, *, of_programs: bool = False) -> None:
         """Prepare to remove versions. `of_programs` is as in `superseded`."""
         self._superseded = partial(superseded, of_programs=of_programs)
+        self._of_programs = of_programs
         self._recorder = recorder
         self._notes = notes
         self._staying = staying
@@ -110,13 +111,23 @@ class EarlierVersions:
             going = [one for of_path in by_path.values() for one in of_path]
             free = (await self._gate.check(going)).free
             if by_rules:
-                compared = [claims for path, old in by_path.items() for claims in _with_newer(views[path], old)]
-                free -= await find_irreplaceable(self._recorder.link, compared)
+                free -= await self._find_irreplaceable(views, by_path)
             await self._recorder.transact(
                 partial(self._remove, versions=[one for one in going if one.claim in free], now=now)
             )
             postponed += [one.id for one in going if one.claim not in free]
         return postponed
+
+    async def _find_irreplaceable(
+        self, views: Mapping[str, PathView], old: Mapping[str, Sequence[VersionEntry]]
+    ) -> set[ClaimId]:
+        """Return the claims of the old versions of each path that have more copies than the newer versions."""
+        link, blocks = self._recorder.link, None
+        if self._of_programs:
+            listed = (one for view in views.values() for one in view.versions)
+            blocks = await count_foreign_blocks(link, listed, home=self._recorder.owner.device)
+        compared = [claims for path, versions in old.items() for claims in _with_newer(views[path], versions)]
+        return await find_irreplaceable(link, compared, blocks)
 
     async def _remove(self, transaction: CatalogTransaction, *, versions: Sequence[VersionEntry], now: float) -> None:
         dots = {version.dot for version in versions}

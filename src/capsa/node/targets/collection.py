@@ -323,6 +323,7 @@ class TargetCollector(Component):
         """
         if not self._is_safe(progress):
             return
+        await self._bin_clock.note_collection()
         retention_time, now = await self._bin_clock.ask_retention_time(), self._clock.now()
         ripe = (await self._note_clock(connection, now)).ripe(now, bin_days * DAY)
         async with self._updater.writing(connection) as (store, prefix, states):

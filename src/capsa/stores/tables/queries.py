@@ -457,9 +457,9 @@ class Queries:
 
         The second result is the `after` for the next call; it is 0 if no parts were left.
         """
-        sql = f"SELECT part, iif({_IS_SPENT}, digest, NULL) FROM parts WHERE part > :after ORDER BY part LIMIT :count"
+        sql = f"SELECT part, digest, {_IS_SPENT} FROM parts WHERE part > :after ORDER BY part LIMIT :count"
         rows = list(self._db.execute(sql, {"after": after, "count": count, "now": now}))
-        return [digest for _, digest in rows if digest], rows[-1][0] if rows else 0
+        return [digest for _, digest, is_spent in rows if is_spent], rows[-1][0] if rows else 0
 
     def listed(self, position: int, limit: int) -> list[ListedRecord]:
         """Return up to `limit` stored blocks, claim parts and releases after the cursor `position`, which starts at 0.

@@ -9,7 +9,7 @@ import { icon as draw } from "./icons.js";
 import { restoreRemoved } from "./remove_files.js";
 
 const HOUR_MS = 3600000;
-const KEPT = "Removed files stay here for about 30 days. A file that is in a snapshot stays for as long as that snapshot: see Earlier days.";
+const KEPT = "Removed files stay here for about 30 days, unless the setting bin_days says otherwise. A file that is in a snapshot stays for as long as that snapshot: see Earlier days.";
 const STILL_BACKED_UP = "Did you delete a file from a backed-up folder? It stays under Files until the next backup, and under Earlier days after that. Find it there, and choose Restore.";
 
 export const title = "Removed";

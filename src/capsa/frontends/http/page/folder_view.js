@@ -280,7 +280,7 @@ class Folder {
   async remove(entries) {
     const agreed = await askInBackup(entries, "Remove").catch(() => null); // if the node is away, the removal says so
     if (agreed === false) return;
-    if (!agreed && entries.some((entry) => entry.folder && !entry.empty) && !(await ask(`Remove ${nameOf(entries)}?`, "Folders are removed with all that is in them. For about 30 days, you can restore them under Removed.", "Remove", { danger: true }))) return;
+    if (!agreed && entries.some((entry) => entry.folder && !entry.empty) && !(await ask(`Remove ${nameOf(entries)}?`, "Folders are removed with all that is in them. For about 30 days, unless the setting bin_days says otherwise, you can restore them under Removed.", "Remove", { danger: true }))) return;
     const gone = (keys) => {
       if (keys.includes(this.prefix)) return this.act("up");
       this.entries.remove(keys);
