@@ -54,6 +54,8 @@ class Invariant(StrEnum):
     GREEN_RESTORES = "green means that the snapshots restore without this computer"
     BACKUP_HEALS = "after healing, one backup and repair make the status green, or it names what is lost"
     SPACE_RETURNS = "after everything is removed, holders are nearly empty"
+    SPACE_FOLLOWS_DATA = "a host stores little more than the live data and what its bin may still have"
+    BIN_RESTORES = "what was removed within the bin's period can be restored, and so can each time that is offered"
     TARGET_RECOVERS = "a target alone restores what it had at its last finished update"
     NAMED_PLACES_RECOVER = "each place that is named gives a new computer the files that were said to be there"
     NO_FALSE_ALARM = "when everything is restorable and replicated as wanted, all commands say so"

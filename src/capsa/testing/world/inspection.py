@@ -48,6 +48,19 @@ async def holdings(grid: Grid, name: str, owner: str = "ann") -> set[Holding]:
     return found
 
 
+async def stored_parts(grid: Grid, name: str) -> list[ClaimPart]:
+    """Return the claim parts of all owners that a member's index lists."""
+    found: list[ClaimPart] = []
+
+    async def look(host: Host) -> None:
+        async with _opened(host) as store:
+            found.extend([ClaimPart.parse(await store.part(digest), grid.network) for digest in await store.parts()])
+
+    grid.host(name).start(look)
+    await grid.host(name).ended()
+    return found
+
+
 async def present_among(grid: Grid, name: str, blocks: Iterable[BlockId]) -> set[BlockId]:
     """Return those of the blocks that are on a member's disk, whether they are claimed, unclaimed or in the bin."""
     found = set(blocks)

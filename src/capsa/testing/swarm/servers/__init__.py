@@ -19,5 +19,6 @@ and plain writes on any host, and each name must behave like one register.
 An eighth of the runs continue with `growth` instead: hosts run full and are added, and no deletion may cost a block a
 copy (`deletions`). In another eighth, servers stay away, are added and are replaced, and must delete all `surplus`
 copies. The last quarter continues with `lifecycle` rules and wrong clocks: nothing may expire early or
-while it is retained, and what is due must expire while one host is lost (`expiries`).
+while it is retained, and what is due must expire while one host is lost (`expiries`). A quarter of these runs end with
+a year of `churn`, in which the stored bytes must follow the live data, and nothing may return with an old disk.
 """

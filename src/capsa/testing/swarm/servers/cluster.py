@@ -28,6 +28,7 @@ from capsa.core.health.totals import total_short
 from capsa.errors import CapsaError
 from capsa.runtime import Lane, concurrently, loop_time
 from capsa.testing.swarm.violations import bound_seconds
+from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.homes import connect, create_data_directory
 from capsa.testing.world.machines import Machines
 from capsa.testing.world.members import TIMING, Grid, SimulatedClient
@@ -35,6 +36,8 @@ from capsa.testing.world.wires import Link
 from capsa.testing.world.world import World
 
 TICK_SECONDS: Final = 4.0
+COLLECTING_SECONDS: Final = 20.0
+SEGMENT_SIZE: Final = 128 * 1024
 _QUICK: Final = replace(
     TIMING, tick=TICK_SECONDS, sync=60.0, replicate=8.0, dial_retry=4.0, dial_retry_max=8.0, confirm_returned=3.0
 )
@@ -114,7 +117,9 @@ class Servers(Machines):
         for home in homes[1:]:
             self.grid.add(self.grid.new_device(home, of=homes[0], via=homes[0]))
         for home in homes:
-            self.grid.change(home, timing=_HASTY if repairs_soon else _QUICK, segment_size=128 * 1024, preallocation=0)
+            self.grid.change(
+                home, timing=_HASTY if repairs_soon else _QUICK, segment_size=SEGMENT_SIZE, preallocation=0
+            )
             self.host(home).disk.has_journals = False
         for pair in combinations(homes, 2):
             world.network.set_link(*pair, _LOCAL_NETWORK)
@@ -130,10 +135,14 @@ class Servers(Machines):
         self._silenced_at = -math.inf
 
     @property
+    def running(self) -> list[str]:
+        """Return the nodes that are switched on."""
+        return [home for home in self.homes if self.host(home).running]
+
+    @property
     def groups(self) -> list[list[str]]:
         """Return the running nodes on each side of the partition."""
-        running = [home for home in self.homes if self.host(home).running]
-        sides = ([home for home in running if (home in self.cut_off) == side] for side in (False, True))
+        sides = ([home for home in self.running if (home in self.cut_off) == side] for side in (False, True))
         return [side for side in sides if side]
 
     def add_host(self, *, via: str) -> str:
@@ -157,6 +166,28 @@ class Servers(Machines):
     async def offload_when_full(self) -> None:
         """Give each node the setting `offload_when_full`, in a rolling restart."""
         await self._restart_with(offload_when_full=True, capacity=SMALL_CAPACITY)
+
+    async def collect_often(self) -> None:
+        """Let each node collect garbage every `COLLECTING_SECONDS`, in a rolling restart."""
+        await self._restart_with(
+            timing=replace(self.grid.members[self.homes[0]].config.timing, collect=COLLECTING_SECONDS)
+        )
+
+    async def give_up_bin(self, home: str) -> None:
+        """Restart a node with `bin_days` 0."""
+        await self.stop(home)
+        timing = replace(self.grid.members[home].config.timing, bin=86400.0, own_bin=COLLECTING_SECONDS)
+        self.grid.change(home, timing=timing)
+        self.start(home)
+        await self.settle()
+
+    async def restore_image(self, home: str, image: SimDisk) -> None:
+        """Restart a node with the data directory that it had when `image` was copied from its disk."""
+        await self.cut_power(home)
+        self.host(home).disk = image
+        image.has_journals = False
+        self.grid.change(home, identify_files=lambda: b"restored")
+        self.start(home)
 
     def set_free_space(self, home: str, share: float) -> None:
         """Give a node a small disk, of which the given fraction is free."""

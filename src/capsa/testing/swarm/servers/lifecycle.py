@@ -21,6 +21,7 @@ from capsa.core.catalog.labels import FolderRules, Labels, Versioning
 from capsa.core.uploads import paths_of_unexpired
 from capsa.errors import CapsaError
 from capsa.runtime import TaskGroup, concurrently
+from capsa.testing.swarm.servers.calendar import Calendar
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.swarm.servers.expiries import (
     DAY_SECONDS,
@@ -36,7 +37,7 @@ from capsa.testing.swarm.servers.plans import LifecycleEvent
 from capsa.testing.swarm.servers.programs import Programs, in_one_piece
 from capsa.testing.swarm.violations import Invariant, violated
 
-_KEY: Final = AccessKey("logs", LOCAL_ID_PREFIX + "LOGS", "secret", "", frozenset(Right), longest_lock=30 * DAY_SECONDS)
+KEY: Final = AccessKey("logs", LOCAL_ID_PREFIX + "LOGS", "secret", "", frozenset(Right), longest_lock=30 * DAY_SECONDS)
 _KEYS: Final = (f"{PREFIX}a", f"{PREFIX}a", f"{PREFIX}b", "other")
 _CLOCK_ERRORS_SECONDS: Final = (3000, 36_000, 3 * DAY_SECONDS, 400 * DAY_SECONDS)
 """The choices for how wrong a clock is. The other servers still confirm a clock with the first of these errors."""
@@ -52,17 +53,14 @@ _LAST_STEPS_DAYS: Final = (6, 6, 6, 6, 6)
 class LifecycleTrial:
     """Checks that rules expire nothing early, whichever server writes and expires, and that they expire what is due."""
 
-    def __init__(self, servers: Servers, done: Counter[str]) -> None:
+    def __init__(self, servers: Servers, calendar: Calendar, done: Counter[str]) -> None:
         self._servers = servers
+        self._calendar = calendar
         self._done = done
         self._rng = rng = servers.world.rng
-        self._programs = Programs(servers, done, _KEY)
+        self._programs = Programs(servers, done, KEY)
         self._policy = Policy(rng.randint(1, 3), rng.randint(1, 2), rng.randint(0, 1), rng.randint(1, 2))
         self._oracle = ExpiryOracle(self._policy, done)
-        self._skipped_seconds = 0.0
-        """The time that has passed on all clocks without being simulated."""
-        self._errors: dict[str, float] = {}
-        """By how many seconds a host's clock is ahead. At most one clock is wrong."""
         self._changed = set[str]()
 
     async def run(self, events: Sequence[LifecycleEvent]) -> None:
@@ -77,16 +75,16 @@ class LifecycleTrial:
         await self._apply_everywhere()
         for event in events:
             servers.world.trace.note("act", event)
-            began = self._true_time()
+            began = self._calendar.true_time()
             await self._let_happen(event)
             await self._observe(began)
             self._done[event] += 1
-        self._set_clocks({})
-        if len(self._running()) == len(servers.homes):
+        self._calendar.set_errors({})
+        if len(servers.running) == len(servers.homes):
             await self._switch_power()
         for days in _LAST_STEPS_DAYS:
-            began = self._true_time()
-            self._skip(days * DAY_SECONDS)
+            began = self._calendar.true_time()
+            self._calendar.skip(days * DAY_SECONDS)
             await self._apply_everywhere()
             await self._observe(began)
         self._oracle.check_nothing_is_left()
@@ -110,45 +108,29 @@ class LifecycleTrial:
             case LifecycleEvent.RESTORE if self._oracle.expired:
                 await self._programs.ask(home, partial(_restore, self._oracle.expired[-1]))
             case LifecycleEvent.DAYS:
-                until_midnight = (-self._true_time() - _BEFORE_MIDNIGHT_SECONDS) % DAY_SECONDS
-                self._skip(rng.choice((until_midnight, *(days * DAY_SECONDS for days in _STEPS_DAYS))))
+                until_midnight = (-self._calendar.true_time() - _BEFORE_MIDNIGHT_SECONDS) % DAY_SECONDS
+                self._calendar.skip(rng.choice((until_midnight, *(days * DAY_SECONDS for days in _STEPS_DAYS))))
                 await self._apply_everywhere()
             case LifecycleEvent.RACE:
-                self._skip(DAY_SECONDS)
+                self._calendar.skip(DAY_SECONDS)
                 await self._programs.ask(home, self._apply_amid_changes)
                 await self._apply_everywhere()
             case LifecycleEvent.CLOCK:
-                self._set_clocks({home: rng.choice((-1, 1)) * rng.choice(_CLOCK_ERRORS_SECONDS)})
+                self._calendar.set_errors({home: rng.choice((-1, 1)) * rng.choice(_CLOCK_ERRORS_SECONDS)})
                 await self._write_some(home)
                 await self._apply_everywhere()
             case LifecycleEvent.POWER:
                 await self._switch_power()
 
-    # --- time and hosts
-
-    def _true_time(self) -> float:
-        home = self._servers.homes[0]
-        return self._servers.host(home).clock.now() - self._errors.get(home, 0.0)
-
-    def _skip(self, seconds: float) -> None:
-        self._skipped_seconds += seconds
-        self._set_clocks(self._errors)
-
-    def _set_clocks(self, errors: dict[str, float]) -> None:
-        self._errors = errors
-        for home in self._servers.homes:
-            self._servers.host(home).clock.offset = self._skipped_seconds + errors.get(home, 0.0)
-
-    def _running(self) -> list[str]:
-        return [home for home in self._servers.homes if self._servers.host(home).running]
+    # --- hosts
 
     def _any_host(self) -> str:
-        return self._rng.choice(self._running())
+        return self._rng.choice(self._servers.running)
 
     async def _switch_power(self) -> None:
         """Switch a host off, or start the one that is off."""
         servers = self._servers
-        if off := [home for home in servers.homes if home not in self._running()]:
+        if off := [home for home in servers.homes if home not in servers.running]:
             servers.start(off[0])
         else:
             await servers.cut_power(self._any_host())
@@ -160,7 +142,7 @@ class LifecycleTrial:
         for bucket in (PLAIN, VERSIONED, VERSIONED):
             name = f"{bucket}/{self._rng.choice(_KEYS)}"
             # A clock that is behind would end the retention early, whatever the rules do.
-            is_retained = home not in self._errors and self._rng.random() < 0.25
+            is_retained = home not in self._calendar.errors and self._rng.random() < 0.25
             await self._programs.ask(home, partial(self._write, name, is_retained=is_retained))
 
     async def _write(self, name: str, view: ObjectView, *, is_retained: bool = False) -> None:
@@ -177,7 +159,7 @@ class LifecycleTrial:
             await asyncio.sleep(self._rng.choice((0.0, 0.0, _SCAN_SECONDS)))
             await self._programs.ask(home, lambda view: apply_rules(view.sight.connection))
 
-        await concurrently(map(apply, self._running()))
+        await concurrently(map(apply, self._servers.running))
 
     async def _apply_amid_changes(self, view: ObjectView) -> None:
         """Apply the rules, but let programs change the objects after the pass has found them due."""
@@ -208,7 +190,7 @@ class LifecycleTrial:
         sighting = await self._programs.ask(home := self._any_host(), _sight)
         if not isinstance(sighting, Sighting):
             violated(Invariant.READS_BACK, f"{home} cannot list the buckets: {sighting!r}")
-        self._oracle.see(sighting, began, self._true_time(), self._changed)
+        self._oracle.see(sighting, began, self._calendar.true_time(), self._changed)
         self._changed.clear()
 
 

@@ -74,6 +74,21 @@ class SurplusEvent(StrEnum):
     POWER = "switch a server off or on while surplus copies are deleted"
 
 
+class ChurnEvent(StrEnum):
+    """What happens in one month of a year in which programs keep replacing and deleting objects."""
+
+    QUIET = "let a month of churn pass"
+    BURST = "overwrite an object every second, and look back"
+    POWER = "switch a host off for a month"
+    CLOCK = "give one server a wrong clock for a month"
+    EMPTY = "empty the bin of a host"
+    NO_BIN = "give up the bin of a host"
+    DRAWER = "put a host into a drawer until the year ends"
+    IMAGE = "copy a disk, and restore that image when the year ends"
+
+
+_MONTHS: Final = 12
+_SEEDS_PER_CHURN: Final = 16
 _SEEDS_PER_GROWTH: Final = 8
 _SEEDS_PER_SURPLUS: Final = 8
 _SEEDS_PER_LIFECYCLE: Final = 4
@@ -116,6 +131,8 @@ class ServersPlan(Struct, frozen=True):
     """The events of a third last phase, in which buckets have lifecycle rules; empty if the run has none."""
     surplus_events: tuple[SurplusEvent, ...] = ()
     """The events of a fourth last phase, in which servers delete surplus copies; empty if the run has none."""
+    churn_events: tuple[ChurnEvent, ...] = ()
+    """The months of a year that follows the phase with lifecycle rules; empty if the run ends before it."""
 
 
 def draw_servers(seed: int) -> ServersPlan:
@@ -130,6 +147,7 @@ def draw_servers(seed: int) -> ServersPlan:
     )
     actions = _add_sicknesses(actions, homes, seeded_rng(seed, "sick servers"))
     has_lifecycle = seed % _SEEDS_PER_LIFECYCLE == _SEEDS_PER_LIFECYCLE - 1
+    has_churn = seed % _SEEDS_PER_CHURN == _SEEDS_PER_CHURN - 1
     return ServersPlan(
         seed,
         homes,
@@ -142,6 +160,7 @@ def draw_servers(seed: int) -> ServersPlan:
         has_shared_key=seed % _SEEDS_PER_SHARED_KEY == _SEEDS_PER_SHARED_KEY - 1,
         lifecycle_events=_draw_lifecycle_events(seeded_rng(seed, "lifecycle")) if has_lifecycle else (),
         surplus_events=_draw_surplus_events(seeded_rng(seed, "surplus")) if seed % _SEEDS_PER_SURPLUS == 5 else (),
+        churn_events=_draw_churn_events(seeded_rng(seed, "churn")) if has_churn else (),
     )
 
 
@@ -170,6 +189,12 @@ def _draw_surplus_events(rng: random.Random) -> tuple[SurplusEvent, ...]:
     return tuple(events)
 
 
+def _draw_churn_events(rng: random.Random) -> tuple[ChurnEvent, ...]:
+    lasting = (ChurnEvent.DRAWER, ChurnEvent.IMAGE)
+    months = rng.choices([event for event in ChurnEvent if event not in lasting], k=_MONTHS - 1)
+    return rng.choice(lasting), *months
+
+
 def _add_sicknesses(actions: Sequence[Action], homes: Sequence[str], rng: random.Random) -> tuple[Action, ...]:
     """Insert up to two sicknesses between the first and the last action, each with two writes on another node."""
     extended = list(actions)
@@ -194,3 +219,4 @@ def describe_servers(plan: ServersPlan) -> Iterator[str]:
     yield from plan.growth_events
     yield from plan.lifecycle_events
     yield from plan.surplus_events
+    yield from plan.churn_events

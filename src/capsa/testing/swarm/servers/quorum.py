@@ -161,11 +161,7 @@ class QuorumTrial:
         servers = self._servers
         self._may_lose_host = False
         servers.end_disk_fault(home)
-        await servers.cut_power(home)
-        servers.host(home).disk = self._backups[home]
-        servers.host(home).disk.has_journals = False
-        servers.grid.change(home, identify_files=lambda: b"restored")
-        servers.start(home)
+        await servers.restore_image(home, self._backups[home])
 
     async def _revoke(self, home: str) -> None:
         """Revoke one host at another, whether or not a majority hears of it."""

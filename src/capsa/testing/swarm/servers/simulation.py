@@ -24,6 +24,8 @@ from capsa.core.health.files import Safety
 from capsa.errors import CapsaError, IncompleteError, NoSpaceError, NotFoundError, RefusedError, UnreachableError
 from capsa.testing.swarm.coverage import Coverage
 from capsa.testing.swarm.results import RunResult, run_simulation
+from capsa.testing.swarm.servers.calendar import Calendar
+from capsa.testing.swarm.servers.churn import ChurnTrial
 from capsa.testing.swarm.servers.cluster import TICK_SECONDS, Answers, Servers, ask_everything
 from capsa.testing.swarm.servers.growth import GrowthTrial
 from capsa.testing.swarm.servers.lifecycle import LifecycleTrial
@@ -114,8 +116,11 @@ class ServersSimulation:
             await QuorumTrial(servers, self._done).run(self._plan.quorum_events)
         if self._plan.growth_events:
             await GrowthTrial(servers, self._plan.copies, self._done).run(self._plan.growth_events)
+        calendar = Calendar(servers)
         if self._plan.lifecycle_events:
-            await LifecycleTrial(servers, self._done).run(self._plan.lifecycle_events)
+            await LifecycleTrial(servers, calendar, self._done).run(self._plan.lifecycle_events)
+        if self._plan.churn_events:
+            await ChurnTrial(servers, calendar, self._done).run(self._plan.churn_events)
         if self._plan.surplus_events:
             await SurplusTrial(servers, self._plan.copies, self._done).run(self._plan.surplus_events)
 
