@@ -28,6 +28,8 @@ TIMES_MAX = 1.5
 """By how much a long history may multiply the CPU time of a request."""
 _OBJECT_SIZE = 100
 _WRITES_A_SECOND = 10
+_SETTLING_MINUTES = 5
+"""All heads of the last minutes are kept, with their pages. That space does not grow with the number of objects."""
 _FEW_OVERWRITES = 10
 _TURNS = 6
 _NAME = "state"
@@ -76,6 +78,14 @@ async def measure_writes(hosts: Sequence[Node], minutes: float, *, has_random_na
             await _write(line, os.urandom(8).hex() if has_random_names else f"{number:016}")
     taken = (time.monotonic() - began) / 60
     print(f"{count:,} objects of {_OBJECT_SIZE} bytes in {taken:.1f} minutes; bytes for each:")
+    _print_bytes(hosts, count)
+    await asyncio.sleep(60 * _SETTLING_MINUTES)
+    print(f"{_SETTLING_MINUTES} minutes later:")
+    return _print_bytes(hosts, count) <= BYTES_PER_OBJECT_MAX
+
+
+def _print_bytes(hosts: Sequence[Node], count: int) -> int:
+    """Print the bytes that each host has for one of `count` objects, and return the most that any has in blocks."""
     largest = 0
     for host in hosts:
         status = host.home.ask("status")
@@ -85,7 +95,7 @@ async def measure_writes(hosts: Sequence[Node], minutes: float, *, has_random_na
             f"{host.home.name}: {status['bytes'] // count:,} in blocks, of which {status['bin']['bytes'] // count:,} "
             f"are in the bin; {on_disk // count:,} in the whole data directory"
         )
-    return largest <= BYTES_PER_OBJECT_MAX
+    return largest
 
 
 class _Contender:

@@ -120,6 +120,45 @@ BUGS = {
         "stores/test_crashes.py",
         "test_acknowledged_blocks_survive_further_power_failures_during_crash_recovery",
     ),
+    "bin_days 0: another member's removed blocks are deleted early too": Bug(
+        Edit("stores/tables/queries.py", "NOT {_IS_OWNERS} OR {_IS_PAGE}", "{_IS_PAGE}"),
+        "scenarios/test_without_a_bin.py",
+        "test_a_block_that_another_member_has_removed_too_stays_for_the_announced_period",
+    ),
+    "bin empty: the blocks that a running put has skipped are deleted": Bug(
+        Edit("node/control/puts.py", "self._active.note_reused(session, ClaimId(message.claim), kept)", "pass"),
+        "scenarios/test_emptying_the_bin.py",
+        "test_emptying_the_bin_spares_only_the_blocks_that_a_running_put_has_skipped",
+    ),
+    "retention: a server believes its own clock": Bug(
+        Edit("node/store/bin_clock.py", "now if self._clocks.is_confirmed_by_servers(now) else 0.0", "now"),
+        "scenarios/test_collection.py",
+        "test_a_majority_of_the_servers_confirms_the_end_of_a_retention_and_one_wrong_clock_does_not",
+    ),
+    "retention: a lone computer believes one reading of its clock": Bug(
+        Edit("node/store/bin_clock.py", "max(0.0, (await self._clock_history()).ripe(now, 0))", "now"),
+        "scenarios/test_collection.py",
+        "test_a_node_alone_frees_retained_data_once_two_daily_collections_have_seen_the_date_pass",
+    ),
+    "replaced pages: the pages of old heads are deleted": Bug(
+        Edit("node/store/replaced_pages.py", "heads.history if has_bin else ()", "()"),
+        "scenarios/test_replaced_pages.py",
+        "test_a_thief_who_releases_all_pages_and_signs_empty_catalogs_destroys_no_earlier_state",
+    ),
+    "free: delete markers are removed although a version stays": Bug(
+        Edit("client/snapshots/earlier_versions.py", "going and len(going) == len(view.versions)", "going"),
+        "scenarios/test_freeing_objects.py",
+        "test_free_removes_the_earlier_and_hidden_versions_of_all_hosts_and_reveals_none",
+    ),
+    "claim parts: a part is dropped by an unconfirmed clock": Bug(
+        Edit(
+            "node/store/collector.py",
+            "drop_spent_parts(await self.bin_clock.retention_time(now, self._clocks.allowance(now)))",
+            "drop_spent_parts(now)",
+        ),
+        "scenarios/test_records_of_deleted_data.py",
+        "test_a_claim_part_is_dropped_only_when_it_protects_nothing_by_a_confirmed_clock",
+    ),
     "crash recovery: blocks are indexed without a sync": Bug(
         Edit("stores/recovery/tails.py", "file.sync()", "pass"),
         "stores/test_crashes.py",

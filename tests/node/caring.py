@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import apsw
 
@@ -57,5 +58,10 @@ class Stage:
             settings_error="",
             offload_when_full=False,
         )
-        self.members: Any = SimpleNamespace(others=list, views=list)
+        self.members: Any = SimpleNamespace(
+            others=list,
+            views=list,
+            gossip=SimpleNamespace(heads=list),
+            chain=SimpleNamespace(shorten_marks=AsyncMock()),
+        )
         self.duplicates: Any = SimpleNamespace(found=False)

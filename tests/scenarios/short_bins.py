@@ -39,17 +39,18 @@ class ShortBinNetwork:
         """Blocks that nobody has."""
         return [self.world.rng.randbytes(self.world.rng.randint(100, 3000)) for _ in range(count)]
 
-    async def keep(self, blocks: Sequence[bytes], *, retain_until: int = 0) -> ClaimId:
+    async def keep(self, blocks: Sequence[bytes], *, retain_until: int = 0, copies: int | None = None) -> ClaimId:
         """Put blocks under a claim of their own, as a command would."""
+        copies = self._copies if copies is None else copies
         self._claims += 1
         claim = ClaimId(self._claims.to_bytes(16, "big"))
         member = self.grid.members[self.home]
         ids, sizes = tuple(block_id(block) for block in blocks), tuple(len(block) for block in blocks)
-        item = ClaimItem(claim, self._copies, retain_until, ids, sizes)
+        item = ClaimItem(claim, copies, retain_until, ids, sizes)
         part = make_part(member.keys.signing, self.grid.network, member.device.node, 0, [item])
 
         async def work(client: SimulatedClient) -> None:
-            await client.link.ask(c.StoreBlocks(claim, self._copies, ids, sizes), blocks)
+            await client.link.ask(c.StoreBlocks(claim, copies, ids, sizes), blocks)
             await client.link.ask(c.Commit(part.signed))
 
         await self.grid.run(self.home, work)

@@ -14,6 +14,7 @@ from capsa.testing.world.world import World, simulate
 from tests.scenarios.short_bins import BIN, ROUND, YEAR, ShortBinNetwork
 from tests.variants import few
 
+DAY = 86400
 GONE_AFTER = BIN + 3 * ROUND
 """Seconds from a release until everybody has discarded what it set free."""
 
@@ -77,7 +78,7 @@ def test_no_clock_a_year_off_ends_a_retention(wrong: list[str], offset: int) -> 
 
 @pytest.mark.full
 @pytest.mark.parametrize("offset", [-YEAR, YEAR], ids=["behind", "ahead"])
-def test_a_node_alone_keeps_what_was_ever_retained_and_counts_a_bins_days_itself(offset: int) -> None:
+def test_a_node_alone_counts_a_bins_days_itself_and_ends_no_retention_on_one_reading_of_its_clock(offset: int) -> None:
     async def main(world: World) -> None:
         net = ShortBinNetwork(world, ["ann"], copies=0)
         net.grid.start()
@@ -101,21 +102,74 @@ def test_a_node_alone_keeps_what_was_ever_retained_and_counts_a_bins_days_itself
     simulate(main, 1)
 
 
+@pytest.mark.safety
+def test_a_node_alone_frees_retained_data_once_two_daily_collections_have_seen_the_date_pass():
+    async def main(world):
+        net = ShortBinNetwork(world, ["ann"], copies=0)
+        net.grid.start()
+        retained = net.new_blocks()
+        await net.release(await net.keep(retained, retain_until=int(START) + 5 * DAY))
+        await asyncio.sleep(2 * ROUND)
+        net.clock("ann", 6 * DAY)
+        await asyncio.sleep(GONE_AFTER)
+        emptied = await net.empty_bin("ann")
+        assert (emptied.blocks, emptied.retained) == (0, sum(map(len, retained)))
+        net.clock("ann", 7 * DAY)
+        await asyncio.sleep(GONE_AFTER)
+        assert await net.copies(retained) == 0
+
+    simulate(main, 1)
+
+
+async def cluster_of_one_owner(world, members=("ann",)):
+    net = ShortBinNetwork(world, members, copies=2)
+    grid, net.names = net.grid, ["ann", "second", "third"]
+    for name in net.names[1:]:
+        grid.add(grid.new_device(name, of="ann", via="ann"))
+    for name in net.names:
+        grid.change(name, timing=grid.members["ann"].config.timing, is_server=True)
+    grid.start(*net.names)
+    await grid.wait_connected(*net.names)
+    return net
+
+
+@pytest.mark.safety
+def test_a_majority_of_the_servers_confirms_the_end_of_a_retention_and_one_wrong_clock_does_not():
+    async def main(world):
+        net = await cluster_of_one_owner(world)
+        retained = net.new_blocks()
+        await net.release(await net.keep(retained, retain_until=int(START) + 5 * DAY))
+        for days in (6, 7, 8):
+            net.clock("second", days * DAY)
+            await asyncio.sleep(2 * ROUND)
+        await net.empty_bin("second")
+        assert await net.copies(retained) == 9
+
+        net.clock("third", 8 * DAY)
+        await asyncio.sleep(BIN - 2 * ROUND)
+        assert await net.copies(retained) == 9, "the bin's period follows the retention"
+        await asyncio.sleep(GONE_AFTER)
+        assert [await net.held(name, retained) for name in net.names] == [3, 0, 0]
+
+    simulate(main, 1)
+
+
 @pytest.mark.full
-def test_a_cluster_of_one_owner_frees_retained_data_once_a_member_without_capacity_is_online() -> None:
-    async def main(world: World) -> None:
-        net = ShortBinNetwork(world, ["ann", "ben"], copies=1)
-        grid, net.names = net.grid, ["ann", "server"]
-        grid.add(grid.new_device("server", of="ann", via="ann"))
-        grid.change("server", timing=grid.members["ann"].config.timing)
-        grid.change("ben", capacity=0)
-        grid.start(*net.names)
-        await grid.wait_connected(*net.names)
+def test_servers_that_have_another_member_free_retained_data_only_once_that_member_is_online():
+    async def main(world):
+        net = await cluster_of_one_owner(world, members=["ann", "ben"])
+        net.grid.change("ben", capacity=0)
+        net.grid.start("ben")
+        await net.grid.wait_connected("ben", *net.names)
+        await net.grid.host("ben").stop()
+        for name in net.names:
+            await net.grid.host(name).restart()
+        await net.grid.wait_connected(*net.names)
         retained = net.new_blocks()
         await net.release(await net.keep(retained, retain_until=int(START) + 10))
         await asyncio.sleep(2 * GONE_AFTER)
-        assert await net.copies(retained) == 6
-        grid.start("ben")
+        assert await net.copies(retained) == 9
+        net.grid.start("ben")
         await asyncio.sleep(2 * GONE_AFTER)
         assert await net.copies(retained) == 0
 

@@ -11,13 +11,16 @@ from msgspec.structs import replace
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.snapshots.rewind import ThinnedOutError, read_past
 from capsa.core.catalog.heads import make_head
+from capsa.core.catalog.labels import NO_LABELS
 from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.errors import UnknownKindError
 from capsa.node.store.replaced_pages import ReplacedPages
 from capsa.node.targets.update import TargetUpdater
+from capsa.testing.swarm.servers.programs import in_one_piece
 from capsa.testing.world.members import TIMING, Grid
 from capsa.testing.world.world import simulate
+from tests.scenarios.bucket_store import run_in_store
 from tests.scenarios.household import Household
 
 SETTLED = 330
@@ -105,15 +108,16 @@ def test_a_thief_who_releases_all_pages_and_signs_empty_catalogs_destroys_no_ear
         owner, claims = recorder.owner, [page.claim async for _, page in contents.pages()]
         previous = contents.newest[owner.device]
         await client.link.ask(c.TakeHeadLock())
-        for number in range(8):
+        for number in range(16):
             fields = {"root": None, "entries": 0, "complete": previous.ref, "seen": {}, "created": 1, "lamport": 0}
             sequence = previous.sequence + (1 if number else leap)
             previous = make_head(
                 owner.keys, owner.network, device=owner.device, sequence=sequence, previous=previous.ref, **fields
             )
-            await client.link.ask(c.PublishHead(previous.signed, (), True))
+            await client.link.ask(c.PublishHead(previous.signed, (), True, replaced=tuple(claims * (number == 3))))
             await asyncio.sleep(1)
-        await recorder.release(claims)
+            if number == 7:
+                await recorder.release(claims)
 
     async def main(world):
         net = Network(world, "ann ben", copies=1)
@@ -159,6 +163,22 @@ def test_a_command_can_go_on_reading_a_catalog_whose_head_was_thinned_out(restar
 
 
 @pytest.mark.full
+def test_pages_that_a_busy_program_has_replaced_are_judged_one_by_one_though_they_are_released_together(tmp_path):
+    async def write_steadily(view):
+        for number in range(120):
+            await view.write(f"b/{number}", in_one_piece(b"x"), len, lambda: NO_LABELS)
+            await asyncio.sleep(0.5)
+
+    @run_in_store(tmp_path, homes="a b")
+    async def _(store):
+        await store.ask("a", write_steadily)
+        await store.write("a later object, whose commit releases the remaining pages")
+        await asyncio.sleep(SETTLED)
+        for home in store.homes:
+            status = await store.command(home, lambda connection: connection.link.ask(q.MaintenanceStatus()))
+            assert status.binned < 50
+
+
 def test_pages_that_another_computer_has_only_cached_are_deleted_too():
     async def main(world):
         net = Network(world, "ann ben", copies=1)

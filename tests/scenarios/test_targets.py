@@ -753,7 +753,8 @@ def test_a_clock_that_jumps_deletes_nothing_early(tell, days):
 
 
 @full
-def test_retained_data_stays(tell):
+@pytest.mark.parametrize("friends", [[], ["ben"]])
+def test_retained_data_stays_until_its_date_and_the_bin_period_have_passed(tell, friends):
     async def story(ann):
         until = int(ann.grid.host("ann").clock.now()) + 100 * DAY
         doomed = await add_doomed(ann, retain_until=until)
@@ -769,7 +770,7 @@ def test_retained_data_stays(tell):
         await ann.update()
         assert not has(ann.usb, [doomed])
 
-    tell(story, friends=["ben"])
+    tell(story, friends=friends)
 
 
 @pytest.mark.safety

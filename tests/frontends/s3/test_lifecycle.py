@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from datetime import UTC, datetime, timedelta
 from email.utils import format_datetime
 
@@ -16,6 +17,7 @@ from capsa.frontends.s3.lifecycle import parse_configuration
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.s3.conftest import Bucket, Program, refused
 from tests.frontends.s3.hosts import cluster
+from tests.walks.pages import example
 
 TAG = {"Key": "state", "Value": "old"}
 WEEK = {"ID": "a week", "Status": "Enabled", "Filter": {"Prefix": "logs/"}, "Expiration": {"Days": 7}}
@@ -202,3 +204,10 @@ def test_the_job_of_a_node_expires_objects_but_no_file_of_a_backup_in_the_same_b
         asyncio.run(Expiry(hosts[1].home, SystemClock()).run_if_due())
         assert bucket.names() == ["logs/backup/file"]
         bucket.delete_bucket_lifecycle()
+
+
+@pytest.mark.full
+def test_the_rule_in_the_guide_is_accepted(bucket):
+    rules = json.loads(example("a lifecycle rule"))["Rules"]
+    configure(bucket, rules)
+    assert bucket.get_bucket_lifecycle_configuration()["Rules"] == rules

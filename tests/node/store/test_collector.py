@@ -82,6 +82,7 @@ class Scene:
             segments=SimpleNamespace(
                 settle_pending=lambda: asyncio.sleep(0),
                 size_retained_between=lambda earlier, now: asyncio.sleep(0, 0),
+                drop_spent_parts=lambda retention_time: asyncio.sleep(0),
                 unreadable_segments=[],
             ),
             released=asyncio.Event(),

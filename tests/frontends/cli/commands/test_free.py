@@ -500,3 +500,16 @@ def test_undoing_an_offload_counts_what_it_fetches_from_a_target_and_lasts(ann, 
     assert "docs/large: fetched back, 12.0 MB" in terminal("offload", "-r", "--undo", "docs")
     ann.backup()
     assert "docs/large: already here" in terminal("offload", "-r", "--undo", "docs")
+
+
+def test_without_a_bin_and_a_node_a_removal_frees_the_disk_and_the_status_says_so(ann, terminal):
+    (ann.home / "capsa.toml").write_text("bin_days = 0\n")
+    ann.make("large", 12 * MB)
+    ann("put", ann.docs / "large", "--as", "large", "--copies", 0)
+    before = ann("status").last["bytes"]
+    ann("rm", "large")
+    assert before - 12 * MB > ann("status").last["bytes"]
+    assert not [
+        path for path in (ann.home / "store" / "segments").iterdir() if len(path.read_bytes().strip(b"\0")) > MB
+    ]
+    assert "cannot be restored from this computer" in " ".join(terminal("status").split())
