@@ -27,6 +27,7 @@ PUBLIC = {
         ArchiveArguments BackupArguments BackupSummary RestoreArguments RestoreSummary
         AddedTarget BucketArguments ImportedTarget Target TargetFigures TargetUpdate
         LocalCluster local_cluster
+        ClusterRoom
     """,
     "capsa.core.claims": "ClaimPart ReleaseNote",
     "capsa.core.ids": "BlockId Buffer ClaimId NodeId OwnerId",

@@ -145,6 +145,11 @@ BUGS = {
         "scenarios/test_replaced_pages.py",
         "test_a_thief_who_releases_all_pages_and_signs_empty_catalogs_destroys_no_earlier_state",
     ),
+    "replaced pages: any computer of the owner is believed": Bug(
+        Edit("node/store/replaced_pages.py", "for head in heads} == {sender}", "for head in heads}"),
+        "scenarios/test_replaced_pages.py",
+        "test_a_thief_on_another_computer_cannot_end_the_lifetime_of_a_page_that_stays_in_use",
+    ),
     "free: delete markers are removed although a version stays": Bug(
         Edit("client/snapshots/earlier_versions.py", "going and len(going) == len(view.versions)", "going"),
         "scenarios/test_freeing_objects.py",

@@ -33,6 +33,9 @@ class SetClocks:
     async def ask(self) -> None:
         """They have been asked."""
 
+    async def find_lead(self) -> int:
+        return 0
+
     def has_other_servers(self) -> bool:
         return False
 

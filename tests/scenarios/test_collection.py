@@ -154,6 +154,37 @@ def test_a_majority_of_the_servers_confirms_the_end_of_a_retention_and_one_wrong
     simulate(main, 1)
 
 
+@pytest.mark.safety
+@pytest.mark.parametrize("servers", [["s1"], ["s1", "s2", "s3"]], ids=len)
+def test_a_computer_that_is_no_server_ends_no_retention_while_its_owners_servers_contradict_its_clock(servers):
+    async def main(world):
+        net = ShortBinNetwork(world, ["ann"], copies=0)
+        await net.grid.gather()
+        for name in servers:
+            net.grid.add(net.grid.new_device(name, of="ann", via="ann"))
+            net.grid.change(name, timing=net.grid.members["ann"].config.timing, is_server=True)
+            net.grid.start(name)
+        await net.grid.wait_connected("ann", *servers)
+        retained = net.new_blocks()
+        await net.release(await net.keep(retained, retain_until=int(START) + 5 * DAY))
+        if len(servers) > 1:
+            await asyncio.sleep(ROUND)
+            world.network.partition(["ann"], servers)
+        for days in (6, 7, 8):
+            net.clock("ann", days * DAY)
+            await asyncio.sleep(2 * ROUND)
+        await net.empty_bin("ann")
+        assert await net.held("ann", retained) == 3
+
+        world.network.heal()
+        for name in servers:
+            net.clock(name, 8 * DAY)
+        await asyncio.sleep(2 * GONE_AFTER)
+        assert await net.held("ann", retained) == 0
+
+    simulate(main, 1)
+
+
 @pytest.mark.full
 def test_servers_that_have_another_member_free_retained_data_only_once_that_member_is_online():
     async def main(world):

@@ -7,6 +7,8 @@ import pytest
 from capsa.api.health.assessment import assess
 from capsa.api.search.usage import measure
 from capsa.api.space.reclamation import find_folder, plan_reclamation, reclaim
+from capsa.api.space.report import rank_space
+from capsa.client.commit.holders import NoHolderError
 from capsa.core.catalog.labels import Labels, Versioning
 from capsa.core.control.commands import EmptyBin
 from capsa.core.health.space import Use
@@ -91,6 +93,19 @@ def test_du_says_how_much_more_the_hosts_that_answer_can_store(tmp_path):
         await store.settle()
         room = (await store.command("a", measure)).room
         assert (room.size, room.servers, room.unmeasured) == (pytest.approx(2e6, rel=0.1), 2, ("b",))
+
+
+def test_du_points_to_the_bin_of_another_host_that_is_full(tmp_path):
+    @run_in_store(tmp_path, homes="a b")
+    async def _(store):
+        await write(store, "k", "aa", size=1_000_000)
+        store.set_free_space("b", 0.02)
+        await store.settle()
+        with pytest.raises(NoHolderError):
+            await write(store, "k", "a", size=1_000_000)
+        [ranking] = await store.command("a", rank_space)
+        assert ranking.place.names == ("b",)
+        assert ranking.advice.remedies[0].action == "bin empty"
 
 
 def test_the_status_warns_of_a_bin_that_is_filling_the_disk_until_it_is_emptied(tmp_path):

@@ -288,3 +288,36 @@ def test_a_slow_update_of_a_target_gets_the_pages_of_its_heads_while_writes_go_o
         assert sorted((await ann.recovered()).files) == sorted(written)
 
     simulate(main, 0)
+
+
+@pytest.mark.safety
+def test_a_thief_on_another_computer_cannot_end_the_lifetime_of_a_page_that_stays_in_use():
+    async def main(world):
+        net = Network(world, "ann ben", copies=1)
+        await net.grid.gather()
+        await net.add_computer("stolen", capacity=0)
+        await asyncio.sleep(60 - net.now() % 60)
+        await net.write(8)
+        await net.grid.put("ann", {f"{number:03} {world.rng.randbytes(60).hex()}": b"x" for number in range(400)})
+
+        async def announce_pages(client):
+            owner, contents = client.files.recorder.owner, await client.files.catalog.contents()
+            claims = tuple([page.claim async for _, page in contents.pages()])
+            fields = {"root": None, "entries": 0, "complete": None, "seen": {}, "created": 1, "lamport": 0}
+            head = make_head(owner.keys, owner.network, device=owner.device, sequence=1, previous=None, **fields)
+            await client.link.ask(c.TakeHeadLock())
+            await client.link.ask(c.PublishHead(head.signed, (), True, replaced=claims))
+
+        await net.grid.run("stolen", announce_pages)
+        await net.write(10)
+        await asyncio.sleep(60)
+        quiet = net.now()
+        await asyncio.sleep(60)
+        await net.grid.put("ann", {f"{number:03}": b"y" for number in range(0, 400, 10)})
+        await asyncio.sleep(SETTLED)
+        await net.grid.cut_power("ann")
+        await net.grid.cut_power("stolen")
+        await net.add_computer("new")
+        assert await net.count_files_at("new", quiet) == 418
+
+    simulate(main, 0)

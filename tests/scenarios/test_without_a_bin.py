@@ -66,6 +66,8 @@ def test_a_sleeping_friend_delays_nothing_but_a_wrong_clock_ends_no_retention():
         await net.grid.cut_power("ben")
         net.clock("ann", YEAR)
         await net.release(*claims)
+        await asyncio.sleep(OWN_BIN - 1)
+        assert await net.held("ann", removed) == 3
         await asyncio.sleep(SOON)
         assert (await net.held("ann", removed), await net.held("ann", retained)) == (0, 3)
 

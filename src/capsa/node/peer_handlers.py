@@ -450,7 +450,7 @@ class PeerHandlers(Component):
             return await self._on_disk(self._state.old_heads.reply, self._owner_of(session), message.before), ()
 
     async def _pages_replaced(self, session: Session, message: PagesReplaced, payload: memoryview) -> Answer:
-        self._replaced_pages.note_replaced(self._owner_of(session), message, is_from_elsewhere=True)
+        self._replaced_pages.note_replaced(self._owner_of(session), message, session.peer.node)
         return Pong(), ()
 
     async def _get_releases(self, session: Session, message: GetReleases, payload: memoryview) -> Answer:

@@ -98,7 +98,7 @@ class PeerStack:
         )
         self.links = links = Links(pool, members, config.timing, relays.addresses)
         self.disks = PeerDisks(pool, config.timing)
-        self.clocks = Clocks(context, members, links, self.disks, self._greet, self.other_servers)
+        self.clocks = Clocks(context, members, links, self.disks, self._greet, self._clock_witnesses)
         self.gossiper = gossiper = Gossiper(context, pool, members, links, self.disks)
         self.features = features = NodeFeatures(context, members, gossiper)
         self.servers = servers = Servers(context, pool, members, links, features)
@@ -167,6 +167,10 @@ class PeerStack:
     def other_servers(self) -> set[NodeId]:
         """Return the other servers of this node's cluster; none if this node is not one of its servers."""
         return self.servers.others(self.servers.listed()) if self.servers.size() else set()
+
+    def _clock_witnesses(self) -> set[NodeId]:
+        """Return the other servers of the owner's cluster, even if this computer is none of its servers."""
+        return self.other_servers() or self.servers.clustered().intersection(self.members.others())
 
     async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
         return await self._answer(session, message, payload)

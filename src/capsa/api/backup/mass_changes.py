@@ -156,7 +156,12 @@ async def _compare(connection: CommandContext, contents: CurrentContents, watch:
     backed_up = backed_up_by(await read_snapshots(connection.link, contents) if watch.rules else ())
     tally = ChangeTally(watch, ExpiryJudge(watch.rules, timeline, backed_up))
     async for view in contents.scan_all():
-        tally.add(view)
+        # Readers go by a path's summary, with which a thief could hide the current version.
+        is_new_summary = view.summarised_at is not None and view.summarised_at > watch.since
+        if is_new_summary and view.current and await contents.current(view.path) != view.current:
+            tally.add_falsified(view.current)
+        else:
+            tally.add(view)
     return tally.result(contents.lamport, connection.clock.now())
 
 

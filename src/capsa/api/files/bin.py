@@ -17,6 +17,7 @@ from capsa.api.files.expired_past import find_expired
 from capsa.api.files.put_run import StoredDetails, result_of
 from capsa.api.files.removed_shares import explain_readable_shares
 from capsa.api.home.connection import CommandContext, Unlock, despite_invalid_settings
+from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.members.loss import predict_bin_loss
 from capsa.api.members.roster import find_computer
@@ -67,6 +68,11 @@ class BinDetails(TrashEntry, frozen=True, kw_only=True):
     """The seconds until the version expires from the bin, if known."""
     hidden: bool = False
     """Whether the version is only hidden by a delete marker, and therefore does not expire."""
+
+
+def keeps_removed_files(connection: CommandContext) -> bool:
+    """Whether this computer has a bin for its owner's removed files, which it has unless `bin_days` is 0."""
+    return read_settings(connection.home.root).bin_days != 0
 
 
 async def list_bin(

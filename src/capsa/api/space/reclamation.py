@@ -148,7 +148,7 @@ async def _plan(
         folder.path,
         tuple(sorted((*group.versions, *further), key=lambda one: (-one.size, one.key, one.digest))),
         group.size + sum(one.size for one in further),
-        len({one.key for one in whole_files if not folder.has_on_disk(one)}),
+        len({one.key for one in whole_files if folder.newest and not folder.has_on_disk(one)}),
         tuple(one.id for one in survey.needed.select(group.snapshots)),
         forgets,
     )

@@ -39,7 +39,8 @@ async def rank_space(connection: CommandContext, *, is_disk_full: bool = False) 
     full_targets = [line for line in targets if is_out_of_space(line.name, line.failure)]
     places = [Place(PlaceKind.TARGET, (line.name,), short=True) for line in full_targets]
     if status.refusing:
-        places.append(Place(PlaceKind.HOLDERS, tuple(one.name for one in status.refusing), short=True))
+        is_own = all(one.owner == connection.home.owner for one in status.refusing)
+        places.append(Place(PlaceKind.HOLDERS, tuple(one.name for one in status.refusing), short=True, is_own=is_own))
     is_short = is_disk_full or status.full or _is_disk_tight(connection)
     if is_short or not places:
         places.insert(0, Place(PlaceKind.COMPUTER, short=is_short))

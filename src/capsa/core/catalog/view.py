@@ -61,6 +61,8 @@ class PathView(Struct, frozen=True):
     vectors: tuple[VersionVector, ...] = ()
     """The records of which versions the writers of this path had seen."""
     removed_markers: tuple[Marker, ...] = ()
+    summarised_at: int | None = None
+    """The Lamport time of the latest summary among the entries, if there is any."""
     summary: HistorySummary | None = None
     """If set, the view has only the entries that this summary does not cover. A reader must ask for that with `recent`.
 
@@ -120,6 +122,7 @@ class PathView(Struct, frozen=True):
             removed_snapshots=tuple(entry for entry in newest_first if entry.is_snapshot and entry.dot in ended),
             vectors=tuple(one for one in decoded if isinstance(one, VersionVector)),
             removed_markers=tuple(one for one in decoded if isinstance(one, Marker) and one.dot in ended),
+            summarised_at=next((one.lamport for one in decoded if isinstance(one, HistorySummary)), None),
         )
 
     def is_after_history(self, mtime_ns: int) -> bool:

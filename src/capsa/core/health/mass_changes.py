@@ -169,12 +169,18 @@ class ChangeTally:
         before = [one for one in known if one.lamport <= since]
         baseline = before[-1] if before else known[0]
         is_hit = view.current is None or _content(view.current) != _content(baseline)
-        if is_hit and self._expiry.has_expired(baseline, view):
+        gone = (baseline,) if view.current else (baseline, known[-1])
+        if is_hit and all(self._expiry.has_expired(one, view) for one in gone):
             return
         # New files that an S3 or WebDAV client has changed or deleted are not counted, because such programs create and
         # delete lock files and temporary files all the time.
         if before or not is_hit or labels_of(known[0]) is NO_LABELS:
             self._count(is_old=bool(before), is_hit=is_hit)
+
+    def add_falsified(self, current: VersionEntry) -> None:
+        """Count a path whose summary keeps readers from seeing its current version."""
+        self._paths += 1
+        self._count(is_old=current.lamport <= self._watch.since, is_hit=True)
 
     def _count(self, *, is_old: bool, is_hit: bool) -> None:
         if is_old:

@@ -78,6 +78,8 @@ class Place(Struct, frozen=True):
     """The name of the target, or the names of the holders; empty for this computer."""
     short: bool = False
     """Whether the place is short of space."""
+    is_own: bool = False
+    """Whether the place consists of holders that are all the owner's own computers."""
 
 
 class SpaceUse(Struct, frozen=True):
@@ -127,6 +129,8 @@ class Ranking(Struct, frozen=True):
         if self.place.kind is not PlaceKind.COMPUTER:
             verb = "has" if len(self.place.names) == 1 else "have"
             lack = f"{join(self.place.names)} {verb} no more space for your files."
+        if self.place.is_own and self.items:
+            return f"{lack} Besides the removed files in the bin there, these need the most:"
         if not self.items:
             return f"{lack} capsa stores little there, so the space must come from other files."
         return f"{lack} Of capsa's data, these need the most:"
@@ -249,6 +253,12 @@ def _advise_freeing(one: SpaceUse, place: Place) -> Advice:
 def _advise_on(place: Place, bin_days: int) -> Advice:
     if place.kind is not PlaceKind.HOLDERS:
         return Advice()
+    if place.is_own:
+        return advise(
+            "To free the space of removed files, run `capsa bin empty` there. `capsa repair` then sends the missing "
+            "copies.",
+            web="To free the space of removed files, empty the bin there, under Disk space.",
+        )
     when = f"The space returns there after {count_of(bin_days, 'day')}, or when they empty their bin."
     return when + advise(
         "`capsa repair` then sends the missing copies. "

@@ -57,8 +57,8 @@ class PendingReleases(Component):
         self._reviewing = set[OwnerId]()
         self.find_kept_on_targets: Callable[[NodeId | None], KeptOnTargets] = lambda sender: KeptOnTargets.NONE
         """Returns which claims this computer's targets keep for now, if a given or unknown node releases them."""
-        self.on_stored: Callable[[ReleaseNote, bool], None] = lambda note, is_from_elsewhere: None
-        """Gets each release that was stored, and whether it has come from another node or a target."""
+        self.on_stored: Callable[[ReleaseNote, NodeId | None], None] = lambda note, sender: None
+        """Gets each release that was stored, and the node that has made it, if that is known."""
 
     def parse(self, signed: bytes) -> ReleaseNote:
         """Parse and verify a signed release from a command. Raises `RefusedError` if it is another owner's."""
@@ -132,7 +132,7 @@ class PendingReleases(Component):
         copied into such a catalog.
         """
         self._storage.released.set()
-        self.on_stored(note, True)
+        self.on_stored(note, sender)
         # Another of the owner's computers may have released this node's claims.
         if note.owner == self._config.owner:
             kept = KeptOnTargets.NONE if is_explained else self.find_kept_on_targets(sender)
@@ -310,5 +310,5 @@ class PendingReleases(Component):
     async def _release_here(self, note: ReleaseNote) -> None:
         await self._storage.store.release(note)
         self._storage.released.set()
-        self.on_stored(note, False)
+        self.on_stored(note, self._config.node)
         await self._on_disk(self._claims.release_sent, note.digest, self._config.node)

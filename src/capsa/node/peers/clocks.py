@@ -127,11 +127,11 @@ class Clocks(Component):
         return compute_allowance(observations, owners=len(there - {None, self._config.owner}))
 
     def has_other_servers(self) -> bool:
-        """Whether this computer is a server in a cluster, whose other servers can confirm its clock."""
+        """Whether the owner has a cluster, whose servers can confirm this computer's clock."""
         return bool(self._other_servers())
 
     def is_confirmed_by_servers(self, now: float) -> bool:
-        """Whether a majority of the owner's servers, counting this one, agree with the local time `now`.
+        """Whether a majority of the owner's servers, counting this computer, agree with the local time `now`.
 
         Call `ask` first, because only fresh readings count. The result is false without other servers.
         """

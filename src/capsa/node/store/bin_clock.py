@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from capsa.core.encoding import decode
-from capsa.core.store.collection import Allowance, ClockHistory, UnconfirmedBinTimes
+from capsa.core.store.collection import SKEW_SECONDS_MAX, Allowance, ClockHistory, UnconfirmedBinTimes
 from capsa.errors import FormatError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
@@ -34,7 +34,8 @@ class BinClock(Component):
         """Return the Unix time up to which retention has certainly ended; 0 if nothing confirms any date.
 
         `allowed` says how far other owners confirm the local time `now`. Without other owners, a majority of the
-        servers must confirm it. A lone computer goes by the time that its last daily collection but one has seen.
+        servers must confirm it. Without servers, a computer goes by the time that its last daily collection but one has
+        seen, unless the owner's other computers contradict its clock.
         """
         if allowed is Allowance.ALL:
             return now
@@ -42,6 +43,8 @@ class BinClock(Component):
             return 0.0
         if self._clocks.has_other_servers():
             return now if self._clocks.is_confirmed_by_servers(now) else 0.0
+        if await self._clocks.find_lead() > SKEW_SECONDS_MAX:
+            return 0.0
         return max(0.0, (await self._clock_history()).ripe(now, 0))
 
     async def ask_retention_time(self) -> float:

@@ -11,6 +11,7 @@ import logging
 import math
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from capsa.core.batches import batched
@@ -201,24 +202,25 @@ class Collector(Component):
         if (own_bin := self._timing.own_bin) is None:
             return 0
 
-        async def find(now: float, allowed: Allowance) -> list[BlockId]:
-            # While garbage collection is postponed, blocks do not even enter the bin.
-            enters_bin = self._config.serving and not await self.hindrance()
+        async def find(binned_for: float | None, now: float, allowed: Allowance) -> list[BlockId]:
             found = await self._segments.removed_by(
                 self._config.owner,
                 now,
-                binned_before=now - own_bin if enters_bin else None,
+                binned_before=None if binned_for is None else now - binned_for,
                 retention_time=await self.bin_clock.retention_time(now, allowed),
             )
             return await self._without_reused(found)
 
-        blocks = 0
+        blocks, allow = 0, self._allowance_at_least_unretained
         try:
             if await self.may_skip_bin():
                 await self._clocks.ask()
                 async with self._collecting:
                     await self._segments.settle_pending()
-                    blocks = await self._process_in_batches(find, self._discard, self._allowance_at_least_unretained)
+                    # Garbage collection may be postponed, and then moves nothing to the bin.
+                    await self._process_in_batches(partial(find, None), self._bin, allow)
+                    binned_for = own_bin if self._config.serving else 0.0
+                    blocks = await self._process_in_batches(partial(find, binned_for), self._discard, allow)
         except CapsaError as error:
             _log.warning("garbage collection postponed: %s", error.message)
         if blocks:

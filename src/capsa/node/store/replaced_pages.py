@@ -16,9 +16,11 @@ from functools import partial
 from typing import Final
 
 from capsa.core.batches import batched
+from capsa.core.catalog.heads import Head
 from capsa.core.catalog.old_heads import BURSTS_THINNED_SECONDS
 from capsa.core.catalog.page_lifetimes import KeptSequences, Lifetime, TaggedChain, lifetime_of, tag_in, tag_of_device
 from capsa.core.claims import ReleaseNote
+from capsa.core.copies.cutoff import find_vanished
 from capsa.core.ids import ClaimId, NodeId, OwnerId
 from capsa.core.messages import KEPT_HEADS_MAX, LIST_MAX, GetKeptHeads, KeptHeads, PagesReplaced
 from capsa.errors import CapsaError, UnknownKindError
@@ -64,9 +66,12 @@ class ReplacedPages(Component):
         self._has_news = asyncio.Event()
         self._answering = asyncio.Lock()
 
-    def note_release(self, note: ReleaseNote, is_from_elsewhere: bool) -> None:
-        """Record the lifetimes of the catalog pages among the claims of a release that has just arrived."""
-        for chain, claim, lifetime in self._find_lifetimes(note.owner, note.claims, 0, is_from_elsewhere):
+    def note_release(self, note: ReleaseNote, sender: NodeId | None) -> None:
+        """Record the lifetimes of the catalog pages among the claims of a release that has just arrived.
+
+        `sender` is the node that has made the release, if that is known.
+        """
+        for chain, claim, lifetime in self._find_lifetimes(note.owner, note.claims, 0, sender):
             if len(self._released[chain]) < _RELEASED_MAX:
                 self._released[chain].setdefault(claim, self._announced[chain].pop(claim, lifetime))
                 self._last_release = loop_time()
@@ -77,36 +82,37 @@ class ReplacedPages(Component):
 
         A busy writer releases the pages of many commits together. They would all seem to be part of its last head.
         """
-        self.note_replaced(self._config.owner, replaced, is_from_elsewhere=False)
+        self.note_replaced(self._config.owner, replaced, self._config.node)
         if not self._members.table.probing:
             self._unannounced.append(replaced)
             self._announcer.wake()
 
-    def note_replaced(self, owner: OwnerId, replaced: PagesReplaced, *, is_from_elsewhere: bool) -> None:
+    def note_replaced(self, owner: OwnerId, replaced: PagesReplaced, sender: NodeId) -> None:
         """Record the lifetimes of the pages that a node of their owner has announced as replaced."""
         claims = map(ClaimId, replaced.claims)
-        for chain, claim, lifetime in self._find_lifetimes(owner, claims, replaced.sequence, is_from_elsewhere):
+        for chain, claim, lifetime in self._find_lifetimes(owner, claims, replaced.sequence, sender):
             announced = self._announced[chain]
             announced.setdefault(claim, lifetime)
             if len(announced) > _ANNOUNCED_MAX:
                 del announced[next(iter(announced))]
 
     def _find_lifetimes(
-        self, owner: OwnerId, claims: Iterable[ClaimId], sequence: int, is_from_elsewhere: bool
+        self, owner: OwnerId, claims: Iterable[ClaimId], sequence: int, sender: NodeId | None
     ) -> Iterator[tuple[TaggedChain, ClaimId, Lifetime]]:
         """Yield the lifetimes of pages that are said to be replaced by now, or by the head with a sequence number.
 
-        Only this node can tell that it has replaced one of its own pages. If that is said elsewhere, it comes from a
-        thief, or from another copy of this data directory.
+        Only the computer that writes a catalog is believed. A thief on another computer could otherwise end the
+        lifetimes of pages that later heads go on to use, without the writer noticing.
         """
-        own_chain = self._config.owner, tag_of_device(self._members.chain.own.device)
         newest: dict[bytes, int] = {}
         for claim in claims:
-            if (tag := tag_in(claim)) is None or (is_from_elsewhere and (owner, tag) == own_chain):
+            if (tag := tag_in(claim)) is None:
                 continue
             if tag not in newest:
-                newest[tag] = max(self._current_sequences((owner, tag)), default=0)
-            if newest[tag] and (lifetime := lifetime_of(claim, max(newest[tag], sequence - 1))):
+                heads = self._current_heads((owner, tag))
+                is_writer = {self._members.home_of(head.device) for head in heads} == {sender}
+                newest[tag] = max(sequence - 1, *(head.sequence for head in heads)) if is_writer else 0
+            if lifetime := lifetime_of(claim, newest[tag]):
                 yield (owner, tag), claim, lifetime
 
     async def run(self) -> None:
@@ -136,7 +142,7 @@ class ReplacedPages(Component):
         """Delete the replaced pages that nothing needs any more. A failure is only logged."""
         try:
             chains = {*self._released, *await self._on_disk(self._users.chains)}
-            if not chains or not await self._collector.may_skip_bin():
+            if not chains or self._may_be_cut_off() or not await self._collector.may_skip_bin():
                 return
             for owner in sorted({owner for owner, _ in chains}):
                 await self._on_disk(self._state.old_heads.thin_bursts, owner, self._clock.now())
@@ -150,6 +156,11 @@ class ReplacedPages(Component):
             except CapsaError as error:
                 _log.debug("replaced catalog pages are kept for now: %s", error.message)
                 self._released[chain] |= released
+
+    def _may_be_cut_off(self) -> bool:
+        """Whether too many nodes are out of reach to learn which heads are kept."""
+        is_alone = bool(self._members.others()) and not self._links.connected()
+        return is_alone or bool(find_vanished(self._members.views()))
 
     async def _collect_chain(self, chain: TaggedChain, released: Mapping[ClaimId, Lifetime]) -> None:
         """Judge a device's newly released pages, and those whose user is no longer kept."""
@@ -183,16 +194,16 @@ class ReplacedPages(Component):
 
     # --- which heads are kept
 
-    def _current_sequences(self, chain: TaggedChain) -> list[int]:
-        """Return the numbers of a device's newest heads, and of those on which readers may fall back."""
+    def _current_heads(self, chain: TaggedChain) -> list[Head]:
+        """Return a device's newest heads, and those on which readers may fall back."""
         owner, tag = chain
         heads = self._members.gossip.heads()
-        return [head.sequence for head in heads if head.owner == owner and tag_of_device(head.device) == tag]
+        return [head for head in heads if head.owner == owner and tag_of_device(head.device) == tag]
 
     async def _kept_here(self, chain: TaggedChain) -> KeptHeads:
         owner, tag = chain
         history = await self._on_disk(self._state.old_heads.sequences, owner, tag)
-        in_use = KeptSequences(self._current_sequences(chain))
+        in_use = KeptSequences(head.sequence for head in self._current_heads(chain))
         if owner == self._config.owner:
             in_use = in_use.union(self._storage.heads_in_use.of(tag))
         starts = [*in_use.sequences[LIST_MAX:][:1], *history[KEPT_HEADS_MAX:][:1], in_use.all_from]

@@ -54,6 +54,7 @@ WHERE blocks.segment <> 0 AND NOT {_BINNED} AND NOT {_KEPT} AND (:retained OR NO
 """
 _UNCLAIMED: Final = "SELECT number FROM bin UNION SELECT number FROM candidates CROSS JOIN cover USING (item)"
 """The row numbers of the blocks in the bin, and of those that may be about to enter it."""
+_NOT_BINNED_YET: Final = "SELECT number FROM candidates CROSS JOIN cover USING (item) EXCEPT SELECT number FROM bin"
 # A time in the future means that the clock was put back since.
 _BINNED_BEFORE: Final = "SELECT number FROM bin WHERE since <= :before OR since > :now"
 _IS_OWNERS: Final = "items.owner = (SELECT owner FROM owners WHERE id = :owner)"
@@ -308,10 +309,10 @@ class Queries:
     ) -> list[BlockId]:
         """Return up to `limit` blocks that only one owner has claimed, and that nothing keeps at the Unix time `now`.
 
-        They must have gone to the bin by `binned_before`, unless that is None, and any retention must have ended by
-        `retention_time`. Catalog pages are left out.
+        They must have gone to the bin by `binned_before` or, if that is None, not be in the bin yet. Any retention must
+        have ended by `retention_time`. Catalog pages are left out.
         """
-        sql = _REMOVED_BY_OWNER.format(_UNCLAIMED if binned_before is None else _BINNED_BEFORE)
+        sql = _REMOVED_BY_OWNER.format(_NOT_BINNED_YET if binned_before is None else _BINNED_BEFORE)
         times = {"now": now, "before": binned_before, "retention_time": retention_time}
         return sorted(BlockId(row[0]) for row in self._db.execute(sql, {"owner": owner, "limit": limit, **times}))
 

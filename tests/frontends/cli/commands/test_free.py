@@ -507,7 +507,7 @@ def test_without_a_bin_and_a_node_a_removal_frees_the_disk_and_the_status_says_s
     ann.make("large", 12 * MB)
     ann("put", ann.docs / "large", "--as", "large", "--copies", 0)
     before = ann("status").last["bytes"]
-    ann("rm", "large")
+    assert "bin_days is 0" in terminal("rm", "large")
     assert before - 12 * MB > ann("status").last["bytes"]
     assert not [
         path for path in (ann.home / "store" / "segments").iterdir() if len(path.read_bytes().strip(b"\0")) > MB

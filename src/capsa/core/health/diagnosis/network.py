@@ -306,8 +306,11 @@ def _check_space(status: StatusReply) -> list[Finding]:
     disk, binned = status.disk, status.binned_size
     is_bin_large = disk is not None and is_bin_filling_disk(binned, free=disk.free, disk_size=disk.size)
     free_bin = advise(
-        "`capsa bin empty` frees that space now, and a lower 'bin_days' in capsa.toml frees it sooner from now on.",
-        web="To free that space, empty the bin under Disk space.",
+        "`capsa bin empty` frees that space now.", web="To free that space, empty the bin under Disk space."
+    ) + at_terminal(
+        "To keep removed files for a shorter time, lower 'bin_days' in capsa.toml, and restart the node."
+        if status.has_own_bin
+        else "Otherwise your own removed files are deleted within an hour, and those of other members after a day."
     )
     if status.full:
         full = "This computer's disk is full: nothing new is stored on it."

@@ -15,6 +15,7 @@ from typing import Final
 
 from capsa.advice import at_terminal
 from capsa.api.copies.compaction import compact
+from capsa.api.files.bin import keeps_removed_files
 from capsa.api.home.connection import CommandContext
 from capsa.api.space.reclamation import Reclamation, find_droppable, free_local_copy, plan_reclamation, reclaim
 from capsa.api.targets.listing import ask_targets, named_target
@@ -88,12 +89,17 @@ async def _free_files(connection: CommandContext, plan: Reclamation, options: Na
     if options.dry_run:
         screen.document(facts | {"removed": 0, "keys": list(dict.fromkeys(one.key for one in plan.versions))})
         screen.result(_describe(plan, len(plan.versions)))
+        if not options.keep_bin:
+            screen.note("The command would then offer to empty the whole bin. --yes agrees to that too.")
         return None
-    await _confirm(connection, _describe(plan, _NAMED_MAX), "Move them to the bin?", options, screen)
+    has_bin = keeps_removed_files(connection)
+    question = "Move them to the bin?" if has_bin else "This computer keeps no bin for them. Delete them?"
+    await _confirm(connection, _describe(plan, _NAMED_MAX), question, options, screen)
     staying = await reclaim(connection, plan)
     removed = len(plan.versions) - staying
     screen.document(facts | {"removed": removed})
-    screen.say(f"Moved {count_of(removed, 'version')} to the bin.")
+    versions = count_of(removed, "version")
+    screen.say(f"Moved {versions} to the bin." if has_bin else f"Deleted {versions}.")
     if staying:
         stay = count_of(staying, "version stays", "versions stay")
         screen.warn(

@@ -11,6 +11,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
+from capsa.api.files.bin import keeps_removed_files
 from capsa.api.files.remove import Removal
 from capsa.api.results import FailedFile, RemovedFile
 from capsa.api.snapshots.forget import ContainingSnapshots
@@ -75,8 +76,11 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     async with connect_command(options, keys=True, members=True) as connection, buffered_output(screen):
         async for result in removal.run(connection, on_unreadable=note_unreadable):
             report.add(result)
+        has_bin = keeps_removed_files(connection)
     if options.recursive:
         report.print_summary()
+    if not has_bin:
+        screen.note("bin_days is 0 on this computer, so only other computers and targets can restore removed files.")
     if removal.withheld:
         screen.note("No other member has the new catalog yet. The copies are deleted only after one has it.")
     _note_snapshots(screen, options, removal.shown, done=report.exit is Exit.DONE)

@@ -272,6 +272,8 @@ def _bin_period(report: StatusReport) -> str:
     if not without_bin:
         return f"removed files can be restored for {count_of(days, 'day')}" if days else ""
     elsewhere = f"; other computers keep their copies for {count_of(days, 'day')}" if days else ""
+    if report.status.targets:
+        elsewhere += "; your targets have bins of their own"
     return f"your removed files cannot be restored from {join(without_bin)}, where bin_days is 0{elsewhere}"
 
 
