@@ -150,6 +150,15 @@ BUGS = {
         "scenarios/test_replaced_pages.py",
         "test_a_thief_on_another_computer_cannot_end_the_lifetime_of_a_page_that_stays_in_use",
     ),
+    "replaced pages: the head that an announcement names is believed": Bug(
+        Edit(
+            "node/store/replaced_pages.py",
+            "max(replacing - 1, newest_then if loop_time() - told_at <= _MOMENT_SECONDS else newest)",
+            "replacing - 1",
+        ),
+        "scenarios/test_replaced_pages.py",
+        "test_a_thief_cannot_announce_that_the_owners_last_head_has_replaced_its_own_pages",
+    ),
     "free: delete markers are removed although a version stays": Bug(
         Edit("client/snapshots/earlier_versions.py", "going and len(going) == len(view.versions)", "going"),
         "scenarios/test_freeing_objects.py",

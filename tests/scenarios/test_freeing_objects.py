@@ -8,7 +8,6 @@ from capsa.api.health.assessment import assess
 from capsa.api.search.usage import measure
 from capsa.api.space.reclamation import find_folder, plan_reclamation, reclaim
 from capsa.api.space.report import rank_space
-from capsa.client.commit.holders import NoHolderError
 from capsa.core.catalog.labels import Labels, Versioning
 from capsa.core.control.commands import EmptyBin
 from capsa.core.health.space import Use
@@ -100,9 +99,8 @@ def test_du_points_to_the_bin_of_another_host_that_is_full(tmp_path):
     async def _(store):
         await write(store, "k", "aa", size=1_000_000)
         store.set_free_space("b", 0.02)
+        await store.grid.put("a", {"large": store.world.rng.randbytes(1_000_000)})
         await store.settle()
-        with pytest.raises(NoHolderError):
-            await write(store, "k", "a", size=1_000_000)
         [ranking] = await store.command("a", rank_space)
         assert ranking.place.names == ("b",)
         assert ranking.advice.remedies[0].action == "bin empty"

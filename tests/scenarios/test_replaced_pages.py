@@ -14,6 +14,7 @@ from capsa.core.catalog.heads import make_head
 from capsa.core.catalog.labels import NO_LABELS
 from capsa.core.control import commands as c
 from capsa.core.control import status as q
+from capsa.core.messages import PagesReplaced
 from capsa.errors import UnknownKindError
 from capsa.node.store.replaced_pages import ReplacedPages
 from capsa.node.targets.update import TargetUpdater
@@ -176,7 +177,7 @@ def test_pages_that_a_busy_program_has_replaced_are_judged_one_by_one_though_the
         await asyncio.sleep(SETTLED)
         for home in store.homes:
             status = await store.command(home, lambda connection: connection.link.ask(q.MaintenanceStatus()))
-            assert status.binned < 50
+            assert status.binned <= 25
 
 
 def test_pages_that_another_computer_has_only_cached_are_deleted_too():
@@ -320,4 +321,38 @@ def test_a_thief_on_another_computer_cannot_end_the_lifetime_of_a_page_that_stay
         await net.add_computer("new")
         assert await net.count_files_at("new", quiet) == 418
 
+    simulate(main, 0)
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("pause", [0, 10])
+def test_a_thief_cannot_announce_that_the_owners_last_head_has_replaced_its_own_pages(pause, monkeypatch):
+    run, running = ReplacedPages.run, {}
+
+    async def note_and_run(self):
+        running[self._config.node] = self
+        await run(self)
+
+    async def steal(client):
+        await asyncio.sleep(pause)
+        owner, contents = client.files.recorder.owner, await client.files.catalog.contents()
+        claims = tuple([page.claim async for _, page in contents.pages()])
+        for _ in range(2):
+            running[owner.device].announce(PagesReplaced(contents.newest[owner.device].sequence, claims))
+            await asyncio.sleep(0.1)
+
+    async def main(world):
+        net = Network(world, "ann ben", copies=1)
+        await net.grid.gather()
+        await asyncio.sleep(60 - net.now() % 60)
+        await net.write(8)
+        await net.grid.run("ann", steal)
+        await asyncio.sleep(60)
+        before_theft = net.now()
+        await asyncio.sleep(60)
+        await net.write(1)
+        await asyncio.sleep(SETTLED)
+        assert await net.count_files_at("ann", before_theft) == 8
+
+    monkeypatch.setattr(ReplacedPages, "run", note_and_run)
     simulate(main, 0)

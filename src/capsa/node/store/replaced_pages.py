@@ -11,7 +11,7 @@ import asyncio
 import logging
 import math
 from collections import defaultdict, deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -41,6 +41,7 @@ _ANNOUNCED_MAX: Final = 1024
 _UNANNOUNCED_MAX: Final = 8
 _ANNOUNCING_SECONDS: Final = 0.5
 """How long a slow node may delay the next announcement, which is useful only if it arrives soon."""
+_MOMENT_SECONDS: Final = 2.0
 _USERS_AT_ONCE: Final = 64
 
 _log = logging.getLogger(__name__)
@@ -60,6 +61,8 @@ class ReplacedPages(Component):
         """The pages that were released since the last pass. After a crash, they wait for the bin's period."""
         self._announced: defaultdict[TaggedChain, dict[ClaimId, Lifetime]] = defaultdict(dict)
         """The pages that are known to be replaced, but are not released yet."""
+        self._last_told: dict[TaggedChain, tuple[float, int]] = {}
+        """When each device's writer last told of replaced pages, and the number of its newest head at that time."""
         self._unannounced = deque[PagesReplaced](maxlen=_UNANNOUNCED_MAX)
         self._announcer = PeriodicWorker(self._send_announcements, pause=None, log=_log, failure="pages not announced")
         self._last_release = -math.inf
@@ -71,7 +74,7 @@ class ReplacedPages(Component):
 
         `sender` is the node that has made the release, if that is known.
         """
-        for chain, claim, lifetime in self._find_lifetimes(note.owner, note.claims, 0, sender):
+        for chain, claim, lifetime in self._find_lifetimes(note.owner, note.claims, sender):
             if len(self._released[chain]) < _RELEASED_MAX:
                 self._released[chain].setdefault(claim, self._announced[chain].pop(claim, lifetime))
                 self._last_release = loop_time()
@@ -90,30 +93,44 @@ class ReplacedPages(Component):
     def note_replaced(self, owner: OwnerId, replaced: PagesReplaced, sender: NodeId) -> None:
         """Record the lifetimes of the pages that a node of their owner has announced as replaced."""
         claims = map(ClaimId, replaced.claims)
-        for chain, claim, lifetime in self._find_lifetimes(owner, claims, replaced.sequence, sender):
+        for chain, claim, lifetime in self._find_lifetimes(owner, claims, sender, replaced.sequence):
             announced = self._announced[chain]
             announced.setdefault(claim, lifetime)
             if len(announced) > _ANNOUNCED_MAX:
                 del announced[next(iter(announced))]
 
     def _find_lifetimes(
-        self, owner: OwnerId, claims: Iterable[ClaimId], sequence: int, sender: NodeId | None
+        self, owner: OwnerId, claims: Iterable[ClaimId], sender: NodeId | None, sequence: int | None = None
     ) -> Iterator[tuple[TaggedChain, ClaimId, Lifetime]]:
         """Yield the lifetimes of pages that are said to be replaced by now, or by the head with a sequence number.
 
         Only the computer that writes a catalog is believed. A thief on another computer could otherwise end the
         lifetimes of pages that later heads go on to use, without the writer noticing.
         """
-        newest: dict[bytes, int] = {}
+        last: dict[bytes, int] = {}
         for claim in claims:
             if (tag := tag_in(claim)) is None:
                 continue
-            if tag not in newest:
+            if tag not in last:
                 heads = self._current_heads((owner, tag))
                 is_writer = {self._members.home_of(head.device) for head in heads} == {sender}
-                newest[tag] = max(sequence - 1, *(head.sequence for head in heads)) if is_writer else 0
-            if lifetime := lifetime_of(claim, newest[tag]):
+                last[tag] = self._find_last_user((owner, tag), heads, sequence) if is_writer else 0
+            if lifetime := lifetime_of(claim, last[tag]):
                 yield (owner, tag), claim, lifetime
+
+    def _find_last_user(self, chain: TaggedChain, heads: Sequence[Head], replacing: int | None) -> int:
+        """Return the number of the last head that may have the pages of which a device's writer has just told.
+
+        The head that has replaced them is usually known already. It is believed not to have them only if the writer's
+        previous message came a moment ago, and before that head. So a thief cannot pass off the owner's last head as
+        the one that has replaced its own pages.
+        """
+        newest = max(head.sequence for head in heads)
+        told_at, newest_then = self._last_told.get(chain, (-math.inf, 0))
+        self._last_told[chain] = loop_time(), max(newest, replacing or 0)
+        if replacing is None:
+            return newest
+        return max(replacing - 1, newest_then if loop_time() - told_at <= _MOMENT_SECONDS else newest)
 
     async def run(self) -> None:
         """Announce and delete replaced pages until cancelled."""
