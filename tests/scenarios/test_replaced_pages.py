@@ -75,6 +75,11 @@ class Network:
         return await self.grid.run(name, work)
 
 
+def large_folder(world):
+    """Return enough files to fill several catalog pages."""
+    return {f"{number:03} {world.rng.randbytes(60).hex()}": b"x" for number in range(400)}
+
+
 async def count_files(contents):
     return len([view async for view in contents.scan()])
 
@@ -299,7 +304,7 @@ def test_a_thief_on_another_computer_cannot_end_the_lifetime_of_a_page_that_stay
         await net.add_computer("stolen", capacity=0)
         await asyncio.sleep(60 - net.now() % 60)
         await net.write(8)
-        await net.grid.put("ann", {f"{number:03} {world.rng.randbytes(60).hex()}": b"x" for number in range(400)})
+        await net.grid.put("ann", large_folder(world))
 
         async def announce_pages(client):
             owner, contents = client.files.recorder.owner, await client.files.catalog.contents()
@@ -345,14 +350,16 @@ def test_a_thief_cannot_announce_that_the_owners_last_head_has_replaced_its_own_
         net = Network(world, "ann ben", copies=1)
         await net.grid.gather()
         await asyncio.sleep(60 - net.now() % 60)
-        await net.write(8)
+        await net.write(6)
+        await net.grid.put("ann", large_folder(world))
+        await net.write(2)
         await net.grid.run("ann", steal)
         await asyncio.sleep(60)
         before_theft = net.now()
         await asyncio.sleep(60)
-        await net.write(1)
+        await net.grid.put("ann", {f"{number:03}": b"y" for number in range(0, 400, 10)})
         await asyncio.sleep(SETTLED)
-        assert await net.count_files_at("ann", before_theft) == 8
+        assert await net.count_files_at("ann", before_theft) == 408
 
     monkeypatch.setattr(ReplacedPages, "run", note_and_run)
     simulate(main, 0)
