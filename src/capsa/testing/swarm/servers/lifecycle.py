@@ -167,8 +167,8 @@ class LifecycleTrial:
         async def apply() -> None:
             try:
                 await apply_rules(view.sight.connection)
-            except CapsaError:
-                self._done["pass failed"] += 1
+            except CapsaError as error:
+                self._done[f"pass failed: {error.kind}"] += 1
 
         commits = view.sight.connection.link.recording
         async with TaskGroup() as group:
