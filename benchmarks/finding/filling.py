@@ -98,7 +98,7 @@ class Shelf:
         assert self._root is not None
         return CatalogView(cast(Any, self), {DEVICE: self._root})
 
-    async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False) -> bytes:
+    async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False, claim: bytes = b"") -> bytes:
         """Return a page, as the link to a node does."""
         self.fetched += 1
         return self._read(block)

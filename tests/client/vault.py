@@ -50,7 +50,7 @@ class Vault:
     async def on_fetch(self, block: BlockId) -> None:
         """Tests put their own in its place."""
 
-    async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
+    async def fetch(self, block: BlockId, size: int = 0, /, **how) -> memoryview:
         await self.on_fetch(block)
         await asyncio.sleep(0)
         self.fetched += 1

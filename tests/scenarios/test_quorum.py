@@ -291,9 +291,9 @@ def test_a_reader_checks_only_the_new_pages_of_another_hosts_catalog(with_quorum
     checked = []
     gather_blocks = ControlClient.gather_blocks
 
-    async def note_pages(self, blocks):
+    async def note_pages(self, blocks, *claims):
         checked.extend(blocks)
-        return await gather_blocks(self, blocks)
+        return await gather_blocks(self, blocks, *claims)
 
     async def story(servers, grid):
         async def read_twice(connection):

@@ -18,8 +18,6 @@ from capsa.core.batches import unpack
 from capsa.core.catalog.chains import TellChain
 from capsa.core.catalog.entries import Entry
 from capsa.core.catalog.heads import Head, SeenHead
-from capsa.core.catalog.pages import PageRef
-from capsa.core.claims import is_page_claim
 from capsa.core.control.catalog import DescribeDevice, Gather, Gathered
 from capsa.core.control.commands import COMMIT_REQUESTS, Fetch, FetchSeveral, Heads, PairSession
 from capsa.core.control.packs import CheckFormats
@@ -128,37 +126,33 @@ class ControlClient:
         return (await self._call_patiently(session, message, ())).body
 
     async def fetch(
-        self, block: BlockId, size: int = 0, /, *, keep: bool = False, skips_gone: bool = False
+        self,
+        block: BlockId,
+        size: int = 0,
+        /,
+        *,
+        keep: bool = False,
+        claim: bytes | None = None,
+        skips_gone: bool = False,
     ) -> memoryview:
         """Return a block's bytes, which the node gets from its store or another node, and verifies against the id.
 
-        `size` is the approximate size, if known. With `keep`, the node caches the block locally for a while. With
-        `skips_gone`, it does not wait for the nodes that count as gone.
+        `size` is the approximate size, if known. With `keep`, the node caches the block locally for a while; a catalog
+        page only until its `claim` is released. With `skips_gone`, it does not wait for the nodes that count as gone.
         """
-        fetch = partial(self._fetch, Fetch(block, keep, size, skips_gone))
+        fetch = partial(self._fetch, Fetch(block, keep, size, skips_gone, claim))
         return await (fetch() if keep else self._packs.fetch(block, fetch))
-
-    async def fetch_page(self, page: PageRef) -> memoryview:
-        """Return the block of a tree's page, which the node caches so that the tree can be read offline."""
-        return await self._fetch(Fetch(page.id, keep=True, claim=page.claim if is_page_claim(page.claim) else None))
 
     async def _fetch(self, request: Fetch) -> memoryview:
         return (await self.outages.repeat(partial(self.call, request)))[1]
 
-    async def gather_blocks(self, blocks: Iterable[bytes]) -> Gathered:
-        """Have the node download and cache small blocks that it lacks; the reply lists those that it did not get."""
-        return await self._gather(Gather(tuple(blocks)))
+    async def gather_blocks(self, blocks: Iterable[bytes], claims: Iterable[bytes] = ()) -> Gathered:
+        """Have the node download and cache small blocks that it lacks; the reply lists those that it did not get.
 
-    async def gather_pages(self, pages: Sequence[PageRef]) -> Gathered:
-        """Like `gather_blocks`, for pages of a tree. The node keeps catalog pages only until they are replaced."""
-        claims = tuple(page.claim for page in pages)
-        is_catalog = all(map(is_page_claim, claims))
-        return await self._gather(Gather(tuple(page.id for page in pages), claims if is_catalog else ()))
-
-    async def _gather(self, request: Gather) -> Gathered:
-        return await self.outages.repeat(
-            partial(self.ask, request), lambda reply: bool(reply.missing) and not reply.lost
-        )
+        For the pages of a tree, `claims` has the claim of each, as in `fetch`.
+        """
+        request = partial(self.ask, Gather(tuple(blocks), tuple(claims)))
+        return await self.outages.repeat(request, lambda reply: bool(reply.missing) and not reply.lost)
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
         """Fetch small blocks in one request; return those that are available, verified, and fit into the reply."""

@@ -21,9 +21,9 @@ async def test_pages_of_the_catalog_are_kept_as_long_as_the_keys(
     fetched: list[BlockId] = []
     fetch = ControlClient.fetch
 
-    async def count(link: ControlClient, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
+    async def count(link: ControlClient, block: BlockId, size: int = 0, /, **how) -> memoryview:
         fetched.append(block)
-        return await fetch(link, block, size, keep=keep)
+        return await fetch(link, block, size, **how)
 
     monkeypatch.setattr(ControlClient, "fetch", count)
 

@@ -160,11 +160,11 @@ async def test_a_listing_with_files_from_elsewhere_is_refused(path: str) -> None
     root = writer.finish()
     blocks = {page.id: memoryview(page.block) for page in writer.take_pages()}
 
-    async def fetch_page(page):
-        return blocks[page.id]
+    async def fetch(block: BlockId, size: int = 0, /, **how) -> memoryview:
+        return blocks[block]
 
     contents = OthersContents(
-        cast(ControlClient, SimpleNamespace(fetch_page=fetch_page, gaps=GapLog())), root, "films", "@Eve/films"
+        cast(ControlClient, SimpleNamespace(fetch=fetch, gaps=GapLog())), root, "films", "@Eve/films"
     )
     with pytest.raises(FormatError):
         _ = [view async for view in contents.scan()]

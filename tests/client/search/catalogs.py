@@ -34,9 +34,9 @@ class Catalogs:
         """Add entries to the tree of a device."""
         self._roots[device] = self._shelf.insert(self._roots.get(device), entries).root
 
-    async def fetch_page(self, page) -> bytes:
-        self.fetched.append(page.id)
-        return self._shelf.blocks[page.id]
+    async def fetch(self, block: BlockId, size: int = 0, /, **how) -> bytes:
+        self.fetched.append(block)
+        return self._shelf.blocks[block]
 
     def contents(self) -> CatalogView:
         return CatalogView(cast(Any, self), self._roots)

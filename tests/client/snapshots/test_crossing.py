@@ -105,14 +105,14 @@ async def test_a_lost_page_of_the_snapshot_before_has_all_claimed_anew(
         await home.put("one", "one")
         first = await home.service.make()
         link = home.client.link
-        fetch_page = link.fetch_page
+        fetch = link.fetch
 
-        async def fetch_others(page):
-            if page == first.record.listing:
+        async def fetch_others(block: BlockId, **how: Any) -> memoryview:
+            if first.record.listing is not None and block == first.record.listing.id:
                 raise NotFoundError("No node has it.")
-            return await fetch_page(page)
+            return await fetch(block, **how)
 
-        monkeypatch.setattr(link, "fetch_page", fetch_others)
+        monkeypatch.setattr(link, "fetch", fetch_others)
         await home.put("two", "two")
         second = await home.service.make()
         assert await home.keys(second) == ["one", "two"] and second.record.files == 2
@@ -160,14 +160,14 @@ async def test_a_snapshot_with_a_lost_page_can_be_forgotten_and_what_it_may_show
     async with archive(tmp_path, "ann") as (_, home):
         first, second, third = [await put_version(home, tmp_path, text) for text in (b"1", b"22", b"333")]
         link = home.client.link
-        fetch_page = link.fetch_page
+        fetch = link.fetch
 
-        async def fetch_others(page):
-            if page == first.record.listing:
+        async def fetch_others(block: BlockId, **how: Any) -> memoryview:
+            if first.record.listing is not None and block == first.record.listing.id:
                 raise NotFoundError("No node has it.")
-            return await fetch_page(page)
+            return await fetch(block, **how)
 
-        monkeypatch.setattr(link, "fetch_page", fetch_others)
+        monkeypatch.setattr(link, "fetch", fetch_others)
         monkeypatch.setattr(link, "fetch_several", lambda blocks: asyncio.sleep(0, {}))
         assert await shown_only_by(home, [first], [second, third]) == []
         made_later = replace(first, entry=third.entry)

@@ -144,12 +144,14 @@ class CatalogView:
 
     async def _fetch_ahead(self, pages: Sequence[PageRef]) -> dict[BlockId, memoryview]:
         # The local node keeps the pages, so that the catalog can be read offline.
-        await self._link.gather_pages(pages)
-        return await self._link.fetch_several([page.id for page in pages])
+        blocks = [page.id for page in pages]
+        await self._link.gather_blocks(blocks, [page.claim for page in pages])
+        return await self._link.fetch_several(blocks)
 
     async def _fetch(self, ref: PageRef) -> memoryview:
         try:
-            return await self._link.fetch_page(ref)
+            # Keep the pages of the owner's other devices locally, so that the catalog can be read offline.
+            return await self._link.fetch(ref.id, keep=True, claim=ref.claim)
         except NotFoundError, UnreachableError:
             self._link.gaps.mark_for_recheck()
             raise

@@ -331,7 +331,7 @@ class CurrentContents(CatalogView):
             checked |= unchecked
             level = {ref: may_be_inner for ref, may_be_inner in level.items() if ref.id in unchecked}
             for some in batched({ref.id: ref for ref in level}.values(), LIST_MAX):
-                reply = await self._link.gather_pages(some)
+                reply = await self._link.gather_blocks([ref.id for ref in some], [ref.claim for ref in some])
                 missing |= dict.fromkeys(map(BlockId, reply.missing), reply.lost)
             below: dict[PageRef, bool] = {}
             for ref in (ref for ref, may_be_inner in level.items() if may_be_inner and ref.id not in missing):

@@ -16,6 +16,7 @@ from types import MappingProxyType
 from weakref import WeakSet
 
 from capsa.core.batches import BlockBatch, batched, unpack
+from capsa.core.claims import is_page_claim
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
 from capsa.core.members.upgrades import advise_on_outdated
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Find, Get, GetSeveral, GotSeveral
@@ -139,7 +140,8 @@ class Fetcher(Component):
         """Cache blocks. A catalog page is stored under its claim, so that it can be deleted once it is replaced."""
         by_claim = defaultdict[ClaimId, list[tuple[BlockId, Buffer]]](list)
         for block, data in blocks:
-            by_claim[claims.get(block, NO_CLAIM)].append((block, data))
+            claim = claims.get(block, NO_CLAIM)
+            by_claim[claim if is_page_claim(claim) else NO_CLAIM].append((block, data))
         try:
             await in_parallel(lambda claim: self._store.put(claim, by_claim[claim]), by_claim.keys(), LIST_MAX)
         except (NoSpaceError, DiskError) as error:
@@ -227,7 +229,7 @@ class Fetcher(Component):
     ) -> tuple[list[BlockId], bool]:
         """Download and cache the given small blocks, unless they are already stored locally.
 
-        `claims` has the claims of catalog pages. Returns the blocks that could not be found, and whether every node
+        `claims` has the claims of pages. Returns the blocks that could not be found, and whether every node
         answered.
         """
         left = await self._store.missing(blocks)

@@ -307,11 +307,11 @@ def _check_space(status: StatusReply) -> list[Finding]:
     is_bin_large = disk is not None and is_bin_filling_disk(binned, free=disk.free, disk_size=disk.size)
     free_bin = advise(
         "`capsa bin empty` frees that space now.", web="To free that space, empty the bin under Disk space."
-    ) + at_terminal(
-        "To keep removed files for a shorter time, lower 'bin_days' in capsa.toml, and restart the node."
-        if status.has_own_bin
-        else "Otherwise your own removed files are deleted within an hour, and those of other members after a day."
     )
+    if status.has_own_bin:
+        free_bin += at_terminal("For a shorter period, lower 'bin_days' in capsa.toml, and restart the node.")
+    else:
+        free_bin += "Otherwise your removed files are deleted within an hour, and those of other members after a day."
     if status.full:
         full = "This computer's disk is full: nothing new is stored on it."
         if is_bin_large:
