@@ -15,7 +15,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, ExitStack, contextmanager
 from functools import partial
-from itertools import cycle
+from itertools import cycle, starmap
 from pathlib import Path
 from typing import Self
 
@@ -73,9 +73,13 @@ async def measure_writes(hosts: Sequence[Node], minutes: float, *, has_random_na
         lines = await _connect_all(stack, hosts)
         await lines[0].ask("PUT", "")
         count, began = int(minutes * 60 * _WRITES_A_SECOND), time.monotonic()
-        for number, line in zip(range(count), cycle(lines), strict=False):
-            await asyncio.sleep(began + number / _WRITES_A_SECOND - time.monotonic())
-            await _write(line, os.urandom(8).hex() if has_random_names else f"{number:016}")
+
+        async def write_share(first: int, line: Line) -> None:
+            for number in range(first, count, len(lines)):
+                await asyncio.sleep(began + number / _WRITES_A_SECOND - time.monotonic())
+                await _write(line, os.urandom(8).hex() if has_random_names else f"{number:016}")
+
+        await asyncio.gather(*starmap(write_share, enumerate(lines)))
     taken = (time.monotonic() - began) / 60
     print(f"{count:,} objects of {_OBJECT_SIZE} bytes in {taken:.1f} minutes; bytes for each:")
     _print_bytes(hosts, count)
