@@ -79,6 +79,17 @@ def test_one_more_file_reads_and_writes_one_page_a_level() -> None:
         assert sum(len(page.block) for page in update.pages) < (height + 1) * 2300
 
 
+def test_ascending_names_rewrite_a_leaf_that_is_half_empty_on_average():
+    shelf, root, written = Shelf(), None, 0
+    entries = [version(f"log/{number:06}") for number in range(600)]
+    for entry in entries:
+        update = shelf.insert(root, [entry], 2048)
+        root, last_leaf = update.root, update.pages[0]
+        written += len(last_leaf.block)
+    assert shelf.read(root) == entries
+    assert written / len(entries) < 0.7 * 2048
+
+
 @pytest.mark.gate
 def test_a_batch_touches_each_page_once() -> None:
     shelf = Shelf()

@@ -124,7 +124,8 @@ class _Writer:
             if len(merged) == len(page.items):
                 return [known_as]
             self._replaced.append(known_as.page)
-            return self.write_leaves(merged)
+            is_appended = below is None and order_of(added[0]) > order_of(page.items[-1])
+            return self.write_leaves(merged, appended=len(added) if is_appended else 0)
         children: list[Child] = []
         copied = 0
         for index, share in _entries_per_child(page.items, added):
@@ -137,10 +138,12 @@ class _Writer:
         if children == list(page.items):
             return [known_as]
         self._replaced.append(known_as.page)
-        return self._write_inner(children, page.height)
+        is_appended = below is None and order_of(added[0]) > page.items[-1].first
+        return self._write_inner(children, page.height, appended=len(children) - len(page.items) if is_appended else 0)
 
-    def write_leaves(self, entries: Sequence[StoredEntry]) -> list[Child]:
-        return [self._write(Leaf(tuple(group))) for group in _split_into_pages(entries, self._page_size_max, 1)]
+    def write_leaves(self, entries: Sequence[StoredEntry], *, appended: int = 0) -> list[Child]:
+        groups = _split_after_append(entries, self._page_size_max, 1, appended)
+        return [self._write(Leaf(tuple(group))) for group in groups]
 
     def finish(self, children: list[Child], height: int) -> Update:
         """Put levels on top of pages of `height` until one page is left: the root."""
@@ -151,8 +154,8 @@ class _Writer:
         entries = sum(child.entries for child in children)
         return Update(root, entries, tuple(self._pages), tuple(self._replaced), tuple(self._opened))
 
-    def _write_inner(self, children: Sequence[Child], height: int) -> list[Child]:
-        groups = _split_into_pages(children, self._page_size_max, _INNER_ITEMS_MIN)
+    def _write_inner(self, children: Sequence[Child], height: int, *, appended: int = 0) -> list[Child]:
+        groups = _split_after_append(children, self._page_size_max, _INNER_ITEMS_MIN, appended)
         return [self._write(Inner(height, tuple(group))) for group in groups]
 
     def _write(self, page: Page) -> Child:
@@ -190,6 +193,21 @@ def _entries_per_child(
         end = len(added) if is_last else bisect_left(added, children[following].first, lo=start, key=order_of)
         yield following - 1, added[start:end]
         start = end
+
+
+def _split_after_append[Item: StoredEntry | Child](
+    items: Sequence[Item], size_max: int, items_min: int, appended: int
+) -> list[Sequence[Item]]:
+    """Split items like `_split_into_pages`, but leave the tree's last page small if a few items were `appended` to it.
+
+    Names that ascend, as those of logs do, change that page with every commit, and never change the one before it.
+    """
+    groups = list(_split_into_pages(items, size_max, items_min))
+    # One old item moves too, so that the full page differs from the one that it replaces.
+    start = len(items) - appended - 1
+    if not appended or len(groups) != 2 or start <= len(groups[0]):
+        return groups
+    return [*_split_into_pages(items[:start], size_max, items_min), items[start:]]
 
 
 def _split_into_pages[Item: StoredEntry | Child](
