@@ -247,7 +247,7 @@ async def test_a_remaining_computer_needs_room_for_a_pack_once(tmp_path):
     )
     config = SimpleNamespace(timing=None, page_size=1000)
     context = stub_context(config, workers=InlineWorkers(), store=store, segments=segments, state=state)
-    peers = SimpleNamespace(liveness=None, links=None, members=None)
+    peers = SimpleNamespace(liveness=None, links=None, members=None, servers=None)
     inheritance = Inheritance(context, peers, survey=None, fetcher=fetcher, sender=None, releases=None)
     inheritance.record_local_copies, segments.parts_sharing.return_value = AsyncMock(), []
     assert await inheritance.fetch_local_copies(part, claims) == len(PACK)
