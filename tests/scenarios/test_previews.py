@@ -354,9 +354,11 @@ def test_a_revocation_tells_of_offloaded_files_for_which_too_few_computers_stay(
 def test_a_replacement_does_not_warn_of_the_copies_that_it_downloads_itself(among, monkeypatch):
     async def predict_during_the_download(connection, nodes):
         async for _ in attempts(None, 0.1):
-            if (film := await describe(connection, "film")).copies.durable:
+            film = await describe(connection, "film")
+            # The node adopts the file, and counts its copies, in the background.
+            if film.offloaded and film.copies.durable:
                 break
-        assert (film.offloaded, film.copies.durable) == (True, 2)
+        assert film.copies.durable == 2
         return await try_predict_loss(connection, nodes)
 
     monkeypatch.setattr("capsa.api.members.replacement.try_predict_loss", predict_during_the_download)
