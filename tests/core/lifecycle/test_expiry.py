@@ -79,6 +79,14 @@ def test_an_object_must_meet_all_conditions_of_a_filter(matched, is_expired):
             [rule(days=30, noncurrent_days=1)], ENABLED, [uploaded(1), marker(2)], 4, ([1], False), id="both actions"
         ),
         pytest.param([rule(days=3)], ENABLED, [marker(1)], 5, ([1], False), id="a lone marker by its age"),
+        pytest.param(
+            [rule(days=3, filter=ObjectFilter(tags=TAGS))],
+            UNSET,
+            [marker(1)],
+            5,
+            ([1], False),
+            id="a marker that an expiry by tags has left",
+        ),
     ],
 )
 def test_a_change_is_due_from_its_midnight_on(rules, versioning, items, day, result):

@@ -126,6 +126,9 @@ class Lifecycle:
         """Return the rules whose filters match a version or a delete marker; none if S3 shows no such object."""
         if isinstance(item, Marker):
             key = self._key_of(item.path, is_folder=item.on_folder)
+            if self._versioning is Versioning.UNSET:
+                # S3 has no markers in such a bucket, so a rule for tags or sizes must clear away those that it leaves.
+                return [rule for rule in self._rules if key and key.startswith(rule.filter.prefix or "")]
             return [rule for rule in self._rules if key and rule.filter.matches(key)]
         key = "" if item.kind is Kind.LINK else self._key_of(item.key, is_folder=item.kind is Kind.FOLDER)
         tags = labels_of(item).tags
