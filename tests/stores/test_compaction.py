@@ -236,6 +236,18 @@ async def test_holds_that_count_are_not_copied_for_ever() -> None:
         assert await store.collectable(LATER - 1) == []
 
 
+async def test_a_segment_that_was_almost_worth_compacting_is_compacted_as_soon_as_it_clearly_is() -> None:
+    """Catalog pages are deleted a few at a time, so each segment is examined just as half of it has become dead."""
+    blocks, freed = make_blocks(*[100] * 40), 0
+    async with running(rig_on(sim_disk()).make()) as store:
+        await store.put(claim_id(0), blocks)
+        await store.put(claim_id(1), blocks)  # a list of ids, which only the survey of the segment finds
+        for block in blocks[:35]:
+            await store.quarantine(ids_of([block]))
+            freed += await store.compact()
+    assert freed > 0
+
+
 async def test_a_segment_that_was_full_to_the_brim_when_the_store_closed_is_compacted() -> None:
     disk = sim_disk()
     (large,) = make_blocks(SEGMENT_SIZE)

@@ -69,7 +69,9 @@ _SURVEYED_SIZE: Final = 16 * 1024 * 1024
 _SURVEYED_RECORDS: Final = 16 * 1024
 """The maximum number of record headers that one job scans."""
 _RETRY_SECONDS: Final = 24 * 3600
-"""The delay before a segment is considered again that was not worth compacting, or contains damage."""
+"""How long a segment that contains damage is passed over, and how long the result of a survey is remembered."""
+_WEIGHT_MARGIN: Final = 2
+"""The factor for a remembered weight. It keeps a segment near the limit from being surveyed after each deletion."""
 _PERSIST_ATTEMPTS: Final = 60
 """How often a checkpoint of the index is tried, once a second. It fails while a reader uses an older snapshot."""
 
@@ -101,6 +103,8 @@ class Compaction:
         self._rate = rate
         self._lock = asyncio.Lock()
         self._passed_over: dict[int, float] = {}
+        self._weights: dict[int, tuple[int, float]] = {}
+        """For each segment that its survey has shown not to be worth compacting, the weight and when to forget it."""
 
     async def step(self, live_share: Fraction = WORTH_SHARE) -> int:
         """Compact the emptiest segment of which at most `live_share` is live, and return the number of bytes freed.
@@ -112,9 +116,9 @@ class Compaction:
             loads, room = await self._workers.run(Lane.CARE, self._loads)
             now = asyncio.get_running_loop().time()
             self._passed_over = {number: again for number, again in self._passed_over.items() if again > now}
-            load = choose(
-                loads, segment_size=self._segment_size, room=room, passed_over=self._passed_over, live_share=live_share
-            )
+            self._weights = {number: known for number, known in self._weights.items() if known[1] > now}
+            ignored = {*self._passed_over, *(load.number for load in loads if self._is_too_heavy(load, live_share))}
+            load = choose(loads, segment_size=self._segment_size, room=room, passed_over=ignored, live_share=live_share)
             if load is None:
                 return 0
             try:
@@ -139,6 +143,10 @@ class Compaction:
     def _loads(self) -> tuple[list[SegmentUsage], int]:
         return self._reader.index.loads(), self._mover.room()
 
+    def _is_too_heavy(self, load: SegmentUsage, live_share: Fraction) -> bool:
+        weight, _ = self._weights.get(load.number, (0, 0.0))
+        return load.live + _WEIGHT_MARGIN * weight > live_share * load.size
+
     async def _compact(self, load: SegmentUsage, live_share: Fraction) -> int:
         state = await self._workers.run(Lane.DISK, self._mover.state, load.number)
         if state is None:
@@ -146,7 +154,7 @@ class Compaction:
         survey = SegmentSurvey()
         await self._survey(survey, state)
         if load.live + survey.weight > live_share * state.frontier:
-            self._pass_over(load.number)
+            self._weights[load.number] = (survey.weight, asyncio.get_running_loop().time() + _RETRY_SECONDS)
             return 0
         if not state.sealed:
             await self._workers.run(Lane.DISK, self._mover.seal)
