@@ -77,11 +77,12 @@ class Machines:
         host.disk.capacity = DISK_SIZE
 
     async def run[T](
-        self, home: str, work: Work[T], *, steps: int = 0, kill: Callable[[], None] | None = None
+        self, home: str, work: Work[T], *, steps: int = 0, kill: Callable[[], None] | None = None, patience_s: float = 0
     ) -> T | CapsaError | None:
         """Run a command, and return its result, its error, or None if it did not finish.
 
         If `steps` is not 0, the command is killed after that number of messages, or `kill` is called instead.
+        `patience_s` lets it take longer than commands usually may.
         """
         if not self.host(home).running:
             return None
@@ -89,7 +90,7 @@ class Machines:
 
         async def main(client: SimulatedClient) -> None:
             with suppress(TimeoutError):
-                async with asyncio.timeout(self.patience_s):
+                async with asyncio.timeout(max(patience_s, self.patience_s)):
                     outcomes.append(await work(client))
 
         host = self.grid.command(home, main, failed=outcomes.append)

@@ -31,6 +31,8 @@ from capsa.testing.swarm.years.plans import RareEvent
 from capsa.testing.world.sources import SeededEntropy
 
 _TRIAL_SLOT: Final = "trial"
+_TRIAL_SECONDS: Final = 3600.0
+"""A trial reads the files one after the other, and waits for the absent members at each one that the medium lacks."""
 _CONTENT_SIZE_MIN: Final = 15_000
 
 File: TypeAlias = tuple[str, bytes]
@@ -157,7 +159,7 @@ class Recoveries:
         if cluster.plan.friends or cluster.has_moved:
             cluster.set_offline(home, offline=True)
         is_former = await enter_network_of(cluster, home, place := self._shelf.plug(copy, home))
-        outcome = await cluster.command(Command(home), partial(self._read_all, home, place))
+        outcome = await cluster.command(Command(home, patience_s=_TRIAL_SECONDS), partial(self._read_all, home, place))
         if isinstance(outcome, Recovery):
             cluster.coverage.note(RareEvent.TARGET_RECOVERED)
             if cluster.has_moved:

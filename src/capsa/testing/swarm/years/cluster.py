@@ -76,6 +76,8 @@ class Command(Struct, frozen=True):
     """A fault to inject, instead of killing the command, when it has exchanged `steps` messages with the node."""
     locked: bool = False
     """Whether the command runs with the owner's keys locked."""
+    patience_s: float = 0
+    """How many seconds the command may take, if that is longer than usual."""
 
 
 class Cluster(Machines):
@@ -435,15 +437,16 @@ class Cluster(Machines):
         def kill_with_node() -> None:
             self.power_off(how.home)
 
+        run = partial(self.run, how.home, main, steps=how.steps, patience_s=how.patience_s)
         if how.home in self._without_daemon:
             self.start(how.home)
-            outcome = await self.run(how.home, main, steps=how.steps, kill=how.kill or kill_with_node)
+            outcome = await run(kill=how.kill or kill_with_node)
             # Unless it was killed, the node does its maintenance before it stops.
             if self._started[how.home] < math.inf and self.host(how.home).running:
                 await self._registry.node(how.home).maintain()
             await self.host(how.home).stop()
         else:
-            outcome = await self.run(how.home, main, steps=how.steps, kill=how.kill)
+            outcome = await run(kill=how.kill)
         if isinstance(outcome, CapsaError):
             self.log(f"  {how.home} was told: {outcome.message}")
         return outcome
