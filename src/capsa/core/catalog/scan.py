@@ -77,6 +77,15 @@ class PathRange(Struct, frozen=True):
         return self.low <= path and (self.high is None or path < self.high)
 
 
+class _Parent(Struct):
+    """An inner page on a cursor's way down a tree."""
+
+    page: Inner
+    below: Order | None
+    unread: int = 0
+    """The index of the first child that the cursor has neither read nor skipped."""
+
+
 class Cursor:
     """A cursor that reads the entries in a range of paths from one catalog tree, in order."""
 
@@ -84,8 +93,9 @@ class Cursor:
         """Create the cursor. `root` is None for an empty tree, and `without` has the page ids of subtrees to skip."""
         self._paths = paths
         self._without = without
-        self._ahead: list[Place | PageRef] = [] if root is None else [root]
-        """The stack of catalog pages that remain to be read, with the next page at its end."""
+        self._next: Place | PageRef | None = root
+        """The page to read next, if it has been chosen already."""
+        self._parents: list[_Parent] = []
 
     def next_leaf(self) -> Steps[tuple[StoredEntry, ...]]:
         """Return the range's entries in the next leaf that has any, in order; nothing at the end.
@@ -93,21 +103,37 @@ class Cursor:
         Raises `IntegrityError` (`FormatError`) if a page is not what its parent says. After a failure or cancellation,
         a repeat continues where the last successful call ended.
         """
-        while self._ahead:
-            page, below = yield from fetch_at(self._ahead[-1])
-            self._ahead.pop()
+        while (place := self._next or self._take_child()) is not None:
+            self._next = place
+            page, below = yield from fetch_at(place)
+            self._next = None
             if isinstance(page, Inner):
-                places = reversed(self._paths.places_in(page, below))
-                self._ahead += [place for place in places if place.child.page.id not in self._without]
+                self._descend(page, below)
             elif found := self._paths.entries_in(page):
                 return found
         return ()
 
+    def _descend(self, page: Inner, below: Order | None) -> None:
+        self._parents.append(_Parent(page, below))
+
+    def _take_child(self) -> Place | None:
+        """Return the next subtree that may have paths of the range. Skipping many subtrees costs only one search."""
+        while self._parents:
+            parent = self._parents[-1]
+            index = max(parent.unread, bisect_left(parent.page.items, self._paths.low, key=_PATH) - 1)
+            parent.unread = index + 1
+            places = places_in(parent.page, parent.below, index, index + 1)
+            if not places or not self._paths.may_reach(places[0]):
+                self._parents.pop()
+            elif places[0].child.page.id not in self._without:
+                return places[0]
+        return None
+
     def skip_to(self, path: str) -> None:
         """Advance the cursor past all unread entries that sort before the given path."""
         self._paths = PathRange(max(self._paths.low, path), self._paths.high)
-        while self._ahead and isinstance(place := self._ahead[-1], Place) and not self._paths.may_reach(place):
-            self._ahead.pop()
+        if isinstance(self._next, Place) and not self._paths.may_reach(self._next):
+            self._next = None
 
 
 def count_entries(root: PageRef | None, paths: PathRange) -> Steps[int]:

@@ -256,6 +256,8 @@ class _Source:
         self.ahead: deque[StoredEntry] = deque()
 
     def skip_to(self, path: str) -> None:
+        if self.ahead and self.ahead[-1].key < path:
+            self.ahead.clear()
         while self.ahead and self.ahead[0].key < path:
             self.ahead.popleft()
         if not self.ahead:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable
 
 from capsa.core.catalog.entries import StoredEntry
-from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at, places_in
+from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
 from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.catalog.view import UnionCursor
 
@@ -41,8 +41,8 @@ class _UnreadCursor(Cursor):
 
     def next_leaf(self) -> Steps[tuple[StoredEntry, ...]]:
         union = self._union
-        while self._ahead:
-            place = self._ahead.pop()
+        while (place := self._next or self._take_child()) is not None:
+            self._next = None
             page_id = place.child.page.id if isinstance(place, Place) else place.id
             if page_id in union.known or page_id in union.leaves:
                 union.leaves.add(page_id)
@@ -52,5 +52,5 @@ class _UnreadCursor(Cursor):
                     union.leaves.add(page_id)
                     return page.items
                 union.inner.add(page_id)
-                self._ahead += reversed(places_in(page, below))
+                self._descend(page, below)
         return ()
