@@ -12,15 +12,14 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import AsyncExitStack, ExitStack, contextmanager
 from functools import partial
 from itertools import cycle, starmap
 from pathlib import Path
-from typing import Self
 
 from benchmarks.processes import Home, Node, Place, node, telling_failures
-from benchmarks.s3_servers.client import Line, connect
+from benchmarks.s3_servers.client import S3, Line, connect
 from benchmarks.storage_cluster import cluster, s3_of
 
 BYTES_PER_OBJECT_MAX = 1000
@@ -29,7 +28,7 @@ TIMES_MAX = 1.5
 _OBJECT_SIZE = 100
 _WRITES_A_SECOND = 10
 _SETTLING_MINUTES = 5
-"""All heads of the last minutes are kept, with their pages. That space does not grow with the number of objects."""
+"""All heads of the last minutes are kept, with their pages, which a host then deletes in the background."""
 _FEW_OVERWRITES = 10
 _TURNS = 6
 _NAME = "state"
@@ -59,8 +58,8 @@ def _hosts(folder: Path, count: int) -> Iterator[Sequence[Node]]:
         yield (host,)
 
 
-async def _connect_all(stack: AsyncExitStack, hosts: Sequence[Node]) -> list[Line]:
-    return [await stack.enter_async_context(connect(endpoint)) for endpoint in map(s3_of, hosts)]
+async def _connect_all(stack: AsyncExitStack, endpoints: Iterable[S3]) -> list[Line]:
+    return [await stack.enter_async_context(connect(endpoint)) for endpoint in endpoints]
 
 
 async def _write(line: Line, name: str) -> None:
@@ -70,7 +69,7 @@ async def _write(line: Line, name: str) -> None:
 async def measure_writes(hosts: Sequence[Node], minutes: float, *, has_random_names: bool) -> bool:
     """Store small objects at a steady pace through all hosts in turn, and print the bytes that each leaves behind."""
     async with AsyncExitStack() as stack:
-        lines = await _connect_all(stack, hosts)
+        lines = await _connect_all(stack, map(s3_of, hosts))
         await lines[0].ask("PUT", "")
         count, began = int(minutes * 60 * _WRITES_A_SECOND), time.monotonic()
 
@@ -105,20 +104,23 @@ def _print_bytes(hosts: Sequence[Node], count: int) -> int:
 class _Contender:
     """Hosts with one object, and the connections to them."""
 
-    def __init__(self, hosts: Sequence[Node], lines: Sequence[Line]) -> None:
+    def __init__(self, hosts: Sequence[Node]) -> None:
         self.hosts = hosts
-        self.lines = lines
+        self.endpoints = [s3_of(host) for host in hosts]
+        self.lines: Sequence[Line] = ()
         self.milliseconds: dict[str, list[float]] = {}
 
-    @classmethod
-    async def prepare(cls, stack: AsyncExitStack, hosts: Sequence[Node], times: int, *, is_versioned: bool) -> Self:
+    async def connect(self, stack: AsyncExitStack) -> None:
+        self.lines = await _connect_all(stack, self.endpoints)
+
+    async def prepare(self, times: int, *, is_versioned: bool) -> None:
         """Make the bucket, and overwrite the object in it so many times."""
-        contender = cls(hosts, await _connect_all(stack, hosts))
-        await contender.lines[0].ask("PUT", "")
-        if is_versioned:
-            await contender.lines[0].ask("PUT", "", _VERSIONING, {"versioning": ""})
-        await contender.overwrite(_NAME, times)
-        return contender
+        async with AsyncExitStack() as stack:
+            await self.connect(stack)
+            await self.lines[0].ask("PUT", "")
+            if is_versioned:
+                await self.lines[0].ask("PUT", "", _VERSIONING, {"versioning": ""})
+            await self.overwrite(_NAME, times)
 
     async def overwrite(self, name: str, times: int) -> None:
         for _, line in zip(range(times), cycle(self.lines), strict=False):
@@ -134,9 +136,13 @@ class _Contender:
 
 async def measure_overwrites(few: Sequence[Node], many: Sequence[Node], times: int, *, is_versioned: bool) -> bool:
     """Compare the CPU time of requests for an object with a long history with that for one with a short history."""
+    short, long = _Contender(few), _Contender(many)
+    await long.prepare(times, is_versioned=is_versioned)
+    await short.prepare(_FEW_OVERWRITES, is_versioned=is_versioned)
+    await asyncio.sleep(60 * _SETTLING_MINUTES)
     async with AsyncExitStack() as stack:
-        long = await _Contender.prepare(stack, many, times, is_versioned=is_versioned)
-        short = await _Contender.prepare(stack, few, _FEW_OVERWRITES, is_versioned=is_versioned)
+        for contender in (short, long):
+            await contender.connect(stack)
         for _ in range(_TURNS):
             for kind, (request, count) in _REQUESTS.items():
                 for contender in (short, long):
