@@ -236,7 +236,7 @@ async def test_holds_that_count_are_not_copied_for_ever() -> None:
         assert await store.collectable(LATER - 1) == []
 
 
-async def test_a_segment_that_was_almost_worth_compacting_is_compacted_as_soon_as_it_clearly_is() -> None:
+async def test_a_segment_whose_blocks_are_deleted_one_by_one_is_compacted_once_most_are_gone() -> None:
     """Catalog pages are deleted a few at a time, so each segment is examined just as half of it has become dead."""
     blocks, freed = make_blocks(*[100] * 40), 0
     async with running(rig_on(sim_disk()).make()) as store:

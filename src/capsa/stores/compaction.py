@@ -69,9 +69,12 @@ _SURVEYED_SIZE: Final = 16 * 1024 * 1024
 _SURVEYED_RECORDS: Final = 16 * 1024
 """The maximum number of record headers that one job scans."""
 _RETRY_SECONDS: Final = 24 * 3600
-"""How long a segment that contains damage is passed over, and how long the result of a survey is remembered."""
+"""How long compaction skips a damaged segment, and remembers the size of a segment's lists of block ids."""
 _WEIGHT_MARGIN: Final = 2
-"""The factor for a remembered weight. It keeps a segment near the limit from being surveyed after each deletion."""
+"""How many times a segment's lists of block ids count towards its live bytes, once a scan has measured them.
+
+Counting them more than once keeps a segment that is almost worth compacting from being scanned after each deletion.
+"""
 _PERSIST_ATTEMPTS: Final = 60
 """How often a checkpoint of the index is tried, once a second. It fails while a reader uses an older snapshot."""
 
@@ -104,7 +107,10 @@ class Compaction:
         self._lock = asyncio.Lock()
         self._passed_over: dict[int, float] = {}
         self._weights: dict[int, tuple[int, float]] = {}
-        """For each segment that its survey has shown not to be worth compacting, the weight and when to forget it."""
+        """The segments that a scan has shown not to be worth compacting yet, by their numbers.
+
+        Each has the bytes of its lists of block ids (`SegmentSurvey.weight`), and the time when that figure expires.
+        """
 
     async def step(self, live_share: Fraction = WORTH_SHARE) -> int:
         """Compact the emptiest segment of which at most `live_share` is live, and return the number of bytes freed.

@@ -79,7 +79,7 @@ def test_one_more_file_reads_and_writes_one_page_a_level() -> None:
         assert sum(len(page.block) for page in update.pages) < (height + 1) * 2300
 
 
-def test_ascending_names_rewrite_a_leaf_that_is_half_empty_on_average():
+def test_inserting_ascending_names_one_by_one_writes_leaves_well_below_the_page_size():
     shelf, root, written = Shelf(), None, 0
     entries = [version(f"log/{number:06}") for number in range(600)]
     for entry in entries:

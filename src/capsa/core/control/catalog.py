@@ -85,7 +85,7 @@ class Gather(Request["Gathered"], frozen=True, array_like=True):
     code = 185
     ids: Ids
     claims: Claims16 = ()
-    """If the blocks are pages of a tree, the claim on each. The cached copy of a catalog page ends with its claim."""
+    """For pages of a tree, the claim id of each. The node may delete a cached catalog page once that is released."""
 
 
 class Gathered(Message, frozen=True, array_like=True):

@@ -373,7 +373,7 @@ class Fetch(Request[Got], frozen=True, array_like=True):
     skips_gone: bool = False
     """Whether to leave out the nodes that count as gone, instead of waiting for a dial to each."""
     claim: Claim16 | None = None
-    """The claim on the block, if it is a page to `keep`. The cached copy of a catalog page ends with that claim."""
+    """For a page of a tree, its claim id. The node may delete a cached catalog page once that claim is released."""
 
 
 class FetchSeveral(Request[GotSeveral], frozen=True, array_like=True):

@@ -32,7 +32,10 @@ from capsa.testing.world.sources import SeededEntropy
 
 _TRIAL_SLOT: Final = "trial"
 _TRIAL_SECONDS: Final = 3600.0
-"""A trial reads the files one after the other, and waits for the absent members at each one that the medium lacks."""
+"""The time limit for a trial recovery from a medium.
+
+It is long, because the read of each file that the medium lacks waits for the members, who are out of reach.
+"""
 _CONTENT_SIZE_MIN: Final = 15_000
 
 File: TypeAlias = tuple[str, bytes]

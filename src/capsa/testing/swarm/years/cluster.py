@@ -77,7 +77,7 @@ class Command(Struct, frozen=True):
     locked: bool = False
     """Whether the command runs with the owner's keys locked."""
     patience_s: float = 0
-    """How many seconds the command may take, if that is longer than usual."""
+    """The command's time limit in seconds. It applies only if it exceeds the limit for all commands."""
 
 
 class Cluster(Machines):
