@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from array import array
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
@@ -105,11 +106,11 @@ class Compaction:
         self._segment_size = segment_size
         self._rate = rate
         self._lock = asyncio.Lock()
-        self._passed_over: dict[int, float] = {}
-        self._weights: dict[int, tuple[int, float]] = {}
-        """The segments that a scan has shown not to be worth compacting yet, by their numbers.
+        self._weights: dict[int, tuple[float, float]] = {}
+        """The segments that are passed over for now, by their numbers.
 
         Each has the bytes of its lists of block ids (`SegmentSurvey.weight`), and the time when that figure expires.
+        A segment that cannot be compacted has an infinite weight.
         """
 
     async def step(self, live_share: Fraction = WORTH_SHARE) -> int:
@@ -121,9 +122,8 @@ class Compaction:
         async with self._lock:
             loads, room = await self._workers.run(Lane.CARE, self._loads)
             now = asyncio.get_running_loop().time()
-            self._passed_over = {number: again for number, again in self._passed_over.items() if again > now}
             self._weights = {number: known for number, known in self._weights.items() if known[1] > now}
-            ignored = {*self._passed_over, *(load.number for load in loads if self._is_too_heavy(load, live_share))}
+            ignored = {load.number for load in loads if self._is_too_heavy(load, live_share)}
             load = choose(loads, segment_size=self._segment_size, room=room, passed_over=ignored, live_share=live_share)
             if load is None:
                 return 0
@@ -160,7 +160,7 @@ class Compaction:
         survey = SegmentSurvey()
         await self._survey(survey, state)
         if load.live + survey.weight > live_share * state.frontier:
-            self._weights[load.number] = (survey.weight, asyncio.get_running_loop().time() + _RETRY_SECONDS)
+            self._pass_over(load.number, survey.weight)
             return 0
         if not state.sealed:
             await self._workers.run(Lane.DISK, self._mover.seal)
@@ -218,8 +218,8 @@ class Compaction:
             return 0
         return state.frontier - carried
 
-    def _pass_over(self, number: int) -> None:
-        self._passed_over[number] = asyncio.get_running_loop().time() + _RETRY_SECONDS
+    def _pass_over(self, number: int, weight: float = math.inf) -> None:
+        self._weights[number] = weight, asyncio.get_running_loop().time() + _RETRY_SECONDS
 
 
 class RecordLocations:

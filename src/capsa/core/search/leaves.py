@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Collection, Iterable
 
 from capsa.core.catalog.entries import StoredEntry
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
@@ -13,22 +13,13 @@ from capsa.core.catalog.view import UnionCursor
 class UnreadLeaves(UnionCursor):
     """A cursor over the union of several catalog trees that skips the leaf pages which were read before."""
 
-    def __init__(
-        self,
-        roots: Iterable[PageRef | None],
-        known: Collection[bytes],
-        wanted: Callable[[str, str | None], bool] = lambda low, high: True,
-    ) -> None:
-        """Create a cursor that skips the subtrees whose page ids are in `known`, or that `wanted` rejects.
-
-        `wanted` is given a page's first path, and the last path that it may have, or None if it has no upper bound.
-        """
+    def __init__(self, roots: Iterable[PageRef | None], known: Collection[bytes]) -> None:
+        """Create a cursor that skips the subtrees whose page ids are in `known`."""
         self.leaves: set[bytes] = set()
         """The ids of the catalog trees' leaf pages encountered so far, including pages skipped as already known."""
         self.inner: set[bytes] = set()
         """The ids of the non-leaf pages of the catalog trees that this cursor has read."""
         self.known = known
-        self.wanted = wanted
         super().__init__(roots, PathRange(), lambda root, _: _UnreadCursor(root, self))
 
 
@@ -46,7 +37,7 @@ class _UnreadCursor(Cursor):
             page_id = place.child.page.id if isinstance(place, Place) else place.id
             if page_id in union.known or page_id in union.leaves:
                 union.leaves.add(page_id)
-            elif not isinstance(place, Place) or union.wanted(place.child.key, place.below and place.below[0]):
+            else:
                 page, below = yield from fetch_at(place)
                 if not isinstance(page, Inner):
                     union.leaves.add(page_id)
