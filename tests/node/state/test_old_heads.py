@@ -268,7 +268,27 @@ def test_a_time_at_which_all_holders_were_offline_is_reported_even_after_thinnin
     assert missed_by([offline, late], NOW + DAY) == missed_by([offline], NOW + 1) == []
     assert missed_by([offline, online], NOW + DAY + 9) == []
     offline.thin(NOW + 9 * DAY, 0)
-    assert missed_by([offline], NOW + DAY + 9) == [(NOW + 1, worse.created)]
+    assert missed_by([offline], NOW + DAY + 9) == [(NOW + 1, spoilt.created)]
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize(
+    ("seen", "kept"),
+    [
+        pytest.param([1, 2, 3, 4, 5], [1, 2, 5], id="always online"),
+        pytest.param([1, 3, 4, 5], [1, 3, 5], id="offline for the last head of a day"),
+        pytest.param([3, 4, 5], [3, 5], id="joined later"),
+        pytest.param([1, 2, 3, 5], [1, 2, 5], id="offline within one minute"),
+    ],
+)
+def test_the_head_that_ends_a_gap_is_not_thinned_out_since_its_pages_may_be_those_of_a_missed_head(seen, kept):
+    heads = chain_signed_at(NOW, NOW + DAY, *(NOW + 2 * DAY + seconds for seconds in (0, 5, 10)))
+    holder = holder_with(*((one, one.created) for one in heads if one.sequence in seen))
+    for day in (3, 9):
+        holder.thin(NOW + day * DAY, 0)
+        assert holder.sequences(ANN.owner, b"") == kept
+    holder.thin(NOW + 40 * DAY, NOW + 10 * DAY)
+    assert holder.sequences(ANN.owner, b"") == [5]
 
 
 @pytest.mark.safety

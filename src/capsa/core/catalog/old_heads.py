@@ -103,6 +103,17 @@ def thin_by_age(arrivals: Sequence[int], *, now: float, ripe: float) -> list[int
     return [arrived for arrived, replaced in pairwise(arrivals) if goes(arrived, replaced)]
 
 
+def find_resumptions(arrivals: Sequence[int], gone: Container[int | None], *, ripe: float) -> list[int]:
+    """Among the heads of a device that thinning would delete, select those that directly follow a head that stays.
+
+    If this node has missed heads before such a head, one of them may be the last of its minute, hour or day. Other
+    nodes then keep it, and need its pages. Heads are ascending arrival times, and those that were superseded at or
+    before the Unix time `ripe` are left out. The oldest head counts too, because the node may have just joined.
+    """
+    triples = zip((None, *arrivals), arrivals, arrivals[1:], strict=False)
+    return [at for before, at, replaced in triples if at in gone and before not in gone and replaced > ripe]
+
+
 def _step_at_age(age_seconds: float) -> int:
     return next(step for age, step in _STEPS if age_seconds < age)
 

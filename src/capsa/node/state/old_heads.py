@@ -21,7 +21,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core import messages
-from capsa.core.catalog.heads import Head, sequence_in
+from capsa.core.catalog.heads import NO_HEAD, Head, sequence_in
 from capsa.core.catalog.old_heads import (
     CHARGE_MIN,
     DELAY_SECONDS_MAX,
@@ -30,6 +30,7 @@ from capsa.core.catalog.old_heads import (
     OLD_HEADS_SIZE_MAX,
     HistoryGap,
     find_gap_start,
+    find_resumptions,
     fit_into_reply,
     group_thinned,
     may_have_unrecorded_gap,
@@ -349,6 +350,8 @@ class OldHeads:
         """Delete a device's `aged` heads and those of its bursts, and record that in the same transaction."""
         in_bursts, kept = thin_bursts(times, now=now)
         gone = {*aged, *in_bursts}
+        # The missed heads' pages that were copied to this node later are also those of the head that ended the gap.
+        gone -= {at for at in find_resumptions(times, gone, ripe=ripe) if self._follows_gap(device, at, times[0])}
         keys = [key for at in gone for key in (*_keys(device, at), _thinned_key(device, at))]
         keys += (previous for at in kept if self._database.value(previous := _keys(device, at)[1]))
 
@@ -359,6 +362,13 @@ class OldHeads:
 
         if keys:
             self._database.write(replace_by_records)
+
+    def _follows_gap(self, device: str, arrived: int, first_arrival: int) -> bool:
+        """Whether this node has missed a device's heads directly before the one that arrived at a Unix time."""
+        if record := self._thinned_until(device, arrived):
+            return 0 < record.missed <= record.start
+        head = _parse(self._database.value(_keys(device, arrived)[0]) or b"") if arrived == first_arrival else None
+        return head is not None and head.previous != NO_HEAD
 
     def _record_thinned(self, device: str, group: Sequence[int], end: int) -> None:
         """Merge heads that are about to be deleted, and their records, into the record of the next head that stays."""
