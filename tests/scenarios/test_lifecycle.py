@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import nullcontext
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -13,11 +15,13 @@ from capsa.api.lifecycle import passes
 from capsa.api.view.guard import BackedUpFolders
 from capsa.api.view.top_folders import make_top_folder
 from capsa.api.view.uploads import Uploads
+from capsa.client.commit import forks
 from capsa.core.access import Right
 from capsa.core.catalog.labels import FolderRules, Versioning
 from capsa.core.catalog.lifecycle_rules import LifecycleRule, ObjectFilter
 from capsa.core.lifecycle.expiry import Lifecycle
 from capsa.runtime import TaskGroup
+from capsa.testing.world.inspection import copy_disk
 from tests.scenarios.bucket_store import DAY, TAGS, run_in_store
 
 TWO_DAYS = LifecycleRule("two days", days=2)
@@ -76,6 +80,80 @@ def test_a_write_by_a_clock_that_is_behind_gets_its_days_although_no_majority_co
         await store.write("behind", home="c")
         assert await store.keys_on(5.6, 6, 7) == ["behind"]
         assert await store.keys_on(8) == []
+
+
+@pytest.mark.safety
+def test_an_upload_gets_its_days_on_a_computer_that_has_started_with_the_time_of_its_last_shutdown(tmp_path):
+    @run_in_store(tmp_path, "a", servers="")
+    async def _(store):
+        await store.set_rules(TWO_DAYS)
+        await store.keys_on(0.6)
+        await store.write("written on day 20")
+        assert await store.keys_on(20.1, 21.1, 22) == ["written on day 20"]
+        assert await store.keys_on(23, 24) == []
+
+
+def test_a_rule_that_is_set_again_after_a_pause_applies_at_once_to_the_uploads_of_that_pause(tmp_path):
+    @run_in_store(tmp_path, "a", servers="")
+    async def _(store):
+        await store.set_rules(TWO_DAYS)
+        await store.keys_on(0.6)
+        await store.set_rules()
+        await store.keys_on(0.7, 5)
+        await store.write("old")
+        await store.keys_on(19.5)
+        await store.write("young")
+        await store.set_rules(TWO_DAYS)
+        assert await store.keys_on(20, 21) == ["young"]
+
+
+async def put_while_offline(store, home):
+    """Store a file as a command does, so that its modification time says nothing about its age."""
+    store.split(home)
+    store.start(home)
+    await store.grid.put(home, {"b/file": b"content"})
+    await store.stop(home)
+    store.split()
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("can_merge", [True, False], ids=["the fork is merged", "the merge has to wait"])
+def test_a_file_that_a_disk_image_has_stored_under_an_old_sequence_number_gets_its_days(tmp_path, can_merge):
+    @run_in_store(tmp_path, "a b", servers="a")
+    async def _(store):
+        await store.set_rules(TWO_DAYS)
+        await store.write("first", home="b")
+        image = copy_disk(store.world, store.host("b").disk)
+        await store.write("second", home="b")
+        await store.write("third", home="b")
+        await store.stop("b")
+        assert await store.keys_on(0.6, 1, 2, 3, 4, 10) == []
+        store.host("b").disk = image
+        await put_while_offline(store, "b")
+        store.start("b")
+        await store.settle()
+        await store.stop("b")
+        with nullcontext() if can_merge else patch.object(forks, "next_branch_entries", return_value=[]):
+            assert await store.keys_on(11) == ["file"]
+        assert await store.keys_on(12, 13, 14) == ["file"]
+        assert await store.keys_on(16, 17) == []
+
+
+@pytest.mark.safety
+def test_a_file_from_a_long_absent_laptop_gets_its_days_although_its_catalog_is_merged_at_once(tmp_path):
+    @run_in_store(tmp_path, "a b", servers="a")
+    async def _(store):
+        await store.set_rules(replace(TWO_DAYS, days=50))
+        await store.stop("b")
+        await store.keys_on(0.6, 1, 2, 20)
+        await put_while_offline(store, "b")
+        await store.keys_on(60)
+        store.start("b")
+        await store.settle()
+        await store.write("merges the laptop's catalog")
+        await store.stop("b")
+        assert await store.keys_on(61, 62, 69) == ["file", "merges the laptop's catalog"]
+        assert await store.keys_on(112, 113) == []
 
 
 @pytest.mark.safety

@@ -11,7 +11,8 @@ from capsa.core.catalog.labels import Labels, with_labels
 from capsa.core.catalog.notes import as_entries
 from capsa.core.catalog.removals import Marker, Tombstone
 from capsa.core.catalog.view import PathView
-from capsa.core.lifecycle.ages import DayMark, Timeline
+from capsa.core.lifecycle.ages import Timeline
+from capsa.core.lifecycle.marks import DayMark
 from tests.core.catalog.samples import LAPTOP, version
 
 DAY = 86400

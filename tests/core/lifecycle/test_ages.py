@@ -12,7 +12,8 @@ from capsa.core.catalog.notes import describe, make_note
 from capsa.core.catalog.removals import notes_in
 from capsa.core.encoding import encode
 from capsa.core.ids import NodeId
-from capsa.core.lifecycle.ages import DAY_MARK, DISPUTE, Ages, DayMark, Timeline, read_marks
+from capsa.core.lifecycle.ages import Ages, Timeline
+from capsa.core.lifecycle.marks import DayMark, MergeMark, PauseMark, read_marks
 from tests.core.catalog.samples import DESKTOP, LAPTOP
 from tests.core.lifecycle.samples import DAY, START, at, head, mark, removed, timeline, uploaded, view_of
 from tests.fuzz.targets.notes import vectors_of
@@ -46,15 +47,16 @@ def test_an_upload_just_after_midnight_by_a_clock_that_is_behind_gets_its_full_d
     assert due_day(marks, uploaded(10)) == 14.2
 
 
+@pytest.mark.safety
 @pytest.mark.parametrize(
     ("between", "day"),
     [
-        pytest.param([], 14, id="all hosts were off"),
-        pytest.param([DISPUTE], 22, id="the servers disagreed"),
+        pytest.param([], 22, id="the host was off, and may have started with the time of its shutdown"),
         pytest.param([mark(2, 10)], 22, id="the clock fell back"),
+        pytest.param([PauseMark()], 14, id="no bucket had rules"),
     ],
 )
-def test_after_days_without_a_mark_the_time_of_an_upload_counts_only_if_no_clock_was_in_doubt(between, day):
+def test_after_days_without_a_mark_the_time_of_an_upload_counts_only_if_there_were_no_rules(between, day):
     assert due_day(Timeline([mark(10, 9), *between, mark(19, 10)], [head(10)], at(30)), uploaded(10)) == day
 
 
@@ -86,6 +88,31 @@ def test_what_a_computer_wrote_while_it_was_offline_counts_from_its_return():
     heads = [head(9), head(1, DESKTOP)]
     assert due_day(Timeline(marks, heads, at(9.5)), version) == 14
     assert due_day(Timeline([*marks, DayMark.of(heads, at(10), is_confirmed=True)], heads, at(20)), version) == 14
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("seen_before", [[], [head(1, DESKTOP)]], ids=["never seen", "seen long ago"])
+def test_entries_that_are_merged_before_a_day_mark_has_seen_them_count_from_the_merge(seen_before):
+    first = DayMark.of([head(1), *seen_before], at(1), is_confirmed=True)
+    merge = MergeMark.of(head(2, DESKTOP), is_fork=False)
+    marks = [first, *(mark(day, day) for day in range(2, 10)), merge, mark(10, 10)]
+    version = describe(uploaded(2, dot=Dot(DESKTOP, 2, 0)), b"")
+    assert due_day(Timeline(marks[:-1], [head(9)], at(9.5)), version) == 14
+    assert due_day(Timeline(marks, [head(10)], at(20)), version) == 14
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize(
+    ("forked", "writer", "day"),
+    [
+        pytest.param(LAPTOP, LAPTOP, 14, id="its writer has forked"),
+        pytest.param(LAPTOP, DESKTOP, 14, id="the merge has given it a new id"),
+        pytest.param(DESKTOP, LAPTOP, 6, id="another computer has forked"),
+    ],
+)
+def test_an_entry_whose_sequence_number_a_fork_may_have_reused_counts_from_the_merge(forked, writer, day):
+    marks = [*(mark(day, day - 1) for day in range(1, 10)), MergeMark.of(head(2, forked), is_fork=True), mark(10, 9)]
+    assert due_day(Timeline(marks, [head(9)], at(20)), uploaded(2, dot=Dot(writer, 2, 0))) == day
 
 
 def test_the_entries_of_a_merged_catalog_and_of_a_fork_get_an_age_too():
@@ -120,11 +147,15 @@ def test_all_ages_start_again_when_an_unconfirmed_clock_advances_by_years(is_con
 
 
 def test_the_marks_are_frozen():
-    def read(encoded):
-        return read_marks(notes_in([make_note("p", DAY_MARK, bytes.fromhex(encoded), Dot(LAPTOP, 1, 0), 1)]))
+    def read(encoded, kind=b"lday"):
+        return read_marks(notes_in([make_note("p", kind, bytes.fromhex(encoded), Dot(LAPTOP, 1, 0), 1)]))
 
     vectors = vectors_of("lifecycle")
     assert read(vectors["mark"]) == read(vectors["grown_mark"]) == [mark(1, 7)]
-    assert (encode(mark(1, 7)).hex(), encode(DISPUTE).hex()) == (vectors["mark"], vectors["dispute"])
-    assert (mark(1, 7).path, DISPUTE.path) == (".capsa-days/00020001", ".capsa-days/00000000")
+    for name, kind, path, value in (
+        ("mark", b"lday", ".capsa-days/00020001", mark(1, 7)),
+        ("merge", b"lmrg", ".capsa-days/merges", MergeMark.of(head(7), is_fork=True)),
+        ("pause", b"lend", ".capsa-days/pauses", PauseMark()),
+    ):
+        assert (encode(value).hex(), value.path, read(vectors[name], kind)) == (vectors[name], path, [value])
     assert not any(map(read, vectors["marks_must_fail"]))

@@ -11,9 +11,10 @@ from capsa.core.catalog.notes import describe
 from capsa.core.catalog.removals import Note
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
 from capsa.core.files.exact_names import name_of_path, path_of_name
-from capsa.core.lifecycle.ages import DAY_MARK, Ages, Timeline, read_marks
+from capsa.core.lifecycle.ages import Ages, Timeline
 from capsa.core.lifecycle.descriptions import describe_rule
 from capsa.core.lifecycle.expiry import Lifecycle
+from capsa.core.lifecycle.marks import DayMark, MergeMark, read_marks
 from capsa.frontends.s3 import cors, documents, lifecycle, tags
 from capsa.frontends.s3.bodies import Body
 from capsa.frontends.s3.messages import Request
@@ -92,7 +93,8 @@ def _stored_rules(data):
 
 def _day_mark(data):
     """No mark makes an upload older than its own time says."""
-    marks = Timeline(read_marks([Note("p", Dot(LAPTOP, 1, 0), 1, DAY_MARK, data)]), [head(9)], at(9))
+    notes = [Note("p", Dot(LAPTOP, 1, 0), 1, mark.kind, data) for mark in (MergeMark, DayMark)]
+    marks = Timeline(read_marks(notes), [head(9)], at(9))
     assert Ages(marks, view_of(uploaded(1))).after_days(uploaded(1), 1) >= at(3)
 
 

@@ -104,6 +104,21 @@ LIFECYCLE: Final[tuple[Mutant, ...]] = (
         workload=WORKLOAD,
     ),
     mutant(
+        "expiry skips a page that it has seen before",
+        {Invariant.DUE_OBJECTS_EXPIRE},
+        Edit(
+            "api/lifecycle/passes.py",
+            """
+                if (time := known.get(key := key_of(leaf), 0)) <= self._now:
+""",
+            """
+                if not (time := known.get(key := key_of(leaf), 0)):
+""",
+        ),
+        needs=_has(LifecycleEvent.WRITE),
+        workload=WORKLOAD,
+    ),
+    mutant(
         "expiry removes a delete marker that hides versions",
         {Invariant.NOTHING_EXPIRES_EARLY},
         Edit(

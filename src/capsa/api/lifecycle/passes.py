@@ -33,9 +33,10 @@ from capsa.core.encoding import encode
 from capsa.core.files.exact_names import stored_form
 from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import CLAIM_ID_SIZE
-from capsa.core.lifecycle.ages import DAY_MARK, DISPUTE, DayMark, Timeline, next_midnight
+from capsa.core.lifecycle.ages import next_midnight
 from capsa.core.lifecycle.expiry import NEVER, Lifecycle
 from capsa.core.lifecycle.index import DueIndex, key_of, list_leaves, paths_in
+from capsa.core.lifecycle.marks import DayMark, PauseMark
 from capsa.core.text.quantities import count_of
 from capsa.core.uploads import paths_of_unexpired
 from capsa.errors import ChangedError
@@ -55,20 +56,20 @@ async def apply_rules(connection: CommandContext) -> float:
     """
     contents = await connection.contents()
     if not (buckets := await find_buckets_with_rules(contents)):
+        await _pause_marks(connection, contents)
         return NEVER
     contents.check_whole("Nothing can expire now")
     # The time is read after the catalog, so that the day mark claims nothing that had not happened yet.
     time = await connection.link.ask(CheckExpiry())
     if not time.is_responsible:
         return next_midnight(time.earliest)
-    timeline = await read_timeline(contents, time.earliest)
     if time.is_disputed:
         _log.warning("this host applies no lifecycle rules, because the other computers do not confirm its clock")
-        if not timeline.ends_with_dispute:
-            await _commit_mark(connection, DISPUTE)
         return 0
+    timeline = await read_timeline(contents, time.earliest)
     if timeline.lacks_todays_mark:
-        await _commit_mark(connection, DayMark.of(contents.all_heads, time.latest, is_confirmed=time.is_confirmed))
+        mark = DayMark.of(contents.all_heads, time.latest, is_confirmed=time.is_confirmed)
+        await _commit_mark(connection, mark, only_if_first=not timeline.is_paused)
         timeline = await read_timeline(await connection.contents(), time.earliest)
     now = time.earliest if time.is_confirmed else timeline.proven_time()
     indexes, next_due = await connection.workers.run(Lane.READ, _load_indexes, connection), NEVER
@@ -77,7 +78,7 @@ async def apply_rules(connection: CommandContext) -> float:
         for path, settings in buckets.items():
             names.add(name := _keyed_hash(connection, (path,)))
             with suppress(ChangedError):
-                bucket = _BucketPass(connection, path, settings, timeline, now)
+                bucket = _BucketPass(connection, path, settings, time.earliest, now)
                 indexes[name] = await bucket.run(indexes.get(name, DueIndex()))
             next_due = min(next_due, indexes.get(name, DueIndex()).due)
         indexes = {name: index for name, index in indexes.items() if name in names}
@@ -90,14 +91,23 @@ async def apply_rules(connection: CommandContext) -> float:
     return timeline.next_proof()
 
 
-async def _commit_mark(connection: CommandContext, mark: DayMark) -> None:
-    """Commit a mark, unless another host has marked that day first."""
+async def _pause_marks(connection: CommandContext, contents: CurrentContents) -> None:
+    """Record that the day marks pause, if the last rule has just been removed."""
+    timeline = await read_timeline(contents, connection.clock.now())
+    if timeline.is_paused or contents.gaps:
+        return
+    if (await connection.link.ask(CheckExpiry())).is_responsible:
+        await _commit_mark(connection, PauseMark(), only_if_first=False)
 
-    def check_is_first(marks: Container[bytes]) -> None:
-        if DAY_MARK in marks and mark != DISPUTE:
+
+async def _commit_mark(connection: CommandContext, mark: DayMark | PauseMark, *, only_if_first: bool) -> None:
+    """Commit a mark. With `only_if_first`, nothing happens if another host has committed one at the same path."""
+
+    def check_is_first(kinds: Container[bytes]) -> None:
+        if only_if_first and mark.kind in kinds:
             raise ChangedError("This day has its mark already.")
 
-    note = NewNote(mark.path, DAY_MARK, encode(mark), depends_on=mark.path, check=check_is_first)
+    note = NewNote(mark.path, mark.kind, encode(mark), depends_on=mark.path, check=check_is_first)
     await ChangeSet(connection.files().recorder, [adding(note)]).publish()
 
 
@@ -117,14 +127,14 @@ class _BucketPass:
     """One pass over one bucket. Its methods raise `ChangedError` if the settings or the backups change meanwhile."""
 
     def __init__(
-        self, connection: CommandContext, path: str, settings: FolderRules, timeline: Timeline, now: float
+        self, connection: CommandContext, path: str, settings: FolderRules, clock_time: float, now: float
     ) -> None:
-        """`now` is the Unix time that has certainly passed."""
+        """`clock_time` is the Unix time that the clocks show, and `now` the one that has certainly passed."""
         self._connection = connection
         self._recorder = connection.files().recorder
         self._path = path
         self._settings = settings
-        self._timeline = timeline
+        self._clock_time = clock_time
         self._now = now
         self._backups = BackedUpFolders(connection.home.root)
         self._backed_up = frozenset[str]()
@@ -134,7 +144,7 @@ class _BucketPass:
         contents = await self._connection.contents()
         self._backed_up = await self._find_backed_up(contents)
         inputs = _keyed_hash(self._connection, (self._settings, sorted(self._backed_up)))
-        day = next_midnight(self._timeline.now)
+        day = next_midnight(self._clock_time)
         # Times that were computed while the clock was ahead are too late.
         if index.inputs != inputs or index.day > day:
             index = DueIndex()
@@ -143,8 +153,9 @@ class _BucketPass:
         pages = await self._expire_objects(contents, index.pages)
         return DueIndex(inputs, day, min([await self._abort_uploads(), *pages.values()]), pages)
 
-    def _lifecycle_for(self, contents: CurrentContents) -> Lifecycle:
-        return Lifecycle(self._settings, self._timeline.for_heads(contents.all_heads), self._backed_up)
+    async def _lifecycle_for(self, contents: CurrentContents) -> Lifecycle:
+        # The marks are read again, because other catalogs may have arrived or been merged since the pass began.
+        return Lifecycle(self._settings, await read_timeline(contents, self._clock_time), self._backed_up)
 
     async def _find_backed_up(self, contents: CurrentContents) -> frozenset[str]:
         folders = await self._backups.find(CatalogContext(self._connection, contents))
@@ -155,7 +166,7 @@ class _BucketPass:
 
         A page in which something has expired stays due, so the next pass finds what that removal has made due.
         """
-        lifecycle = self._lifecycle_for(contents)
+        lifecycle = await self._lifecycle_for(contents)
         inside = PathRange.under(self._path + SEPARATOR)
         pages: dict[bytes, int] = {}
         due: dict[str, None] = {}
@@ -179,7 +190,7 @@ class _BucketPass:
 
     async def _expire(self, paths: Sequence[str]) -> None:
         async def commit(some: Sequence[str], transaction: CatalogTransaction) -> int:
-            decide = self._lifecycle_for(transaction.before).decide
+            decide = (await self._lifecycle_for(transaction.before)).decide
             changes = [Change(path, partial(decide, now=self._now, marker=self._new_marker(path))) for path in some]
             return await self._commit(changes, transaction)
 
@@ -196,7 +207,7 @@ class _BucketPass:
         if not any(rule.is_enabled and rule.upload_days for rule in self._settings.lifecycle):
             return NEVER
         contents = await self._connection.contents()
-        lifecycle = self._lifecycle_for(contents)
+        lifecycle = await self._lifecycle_for(contents)
         begun = await read_beginnings(contents, paths_of_unexpired(self._now))
         times = {
             upload.claim: deadline.time

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from capsa.client.catalog.contents import CatalogView
-from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.current import Branch, CurrentContents
 from capsa.core.catalog.labels import FolderRules, labels_of
 from capsa.core.catalog.removals import Note, notes_in
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor
 from capsa.core.files.names import SEPARATOR
-from capsa.core.lifecycle.ages import MARK_PATHS, Timeline, read_marks
+from capsa.core.lifecycle.ages import Timeline
+from capsa.core.lifecycle.marks import MARK_PATHS, Mark, MergeMark, read_marks
 
 
 async def find_buckets_with_rules(contents: CatalogView) -> dict[str, FolderRules]:
@@ -26,8 +27,14 @@ async def find_buckets_with_rules(contents: CatalogView) -> dict[str, FolderRule
 
 
 async def read_timeline(contents: CurrentContents, now: float) -> Timeline:
-    """Return the day marks, as they count at the Unix time `now`."""
+    """Return the marks, as they count at the Unix time `now`. A fork that is not merged yet counts as merged now."""
+    forks = (MergeMark.of(head, is_fork=True) for head, branch in contents.branches.items() if branch is Branch.BEYOND)
+    return Timeline([*await find_marks(contents), *forks], contents.all_heads, now)
+
+
+async def find_marks(contents: CatalogView) -> list[Mark]:
+    """Return the marks in the catalog, in the order in which they were written."""
     cursor, notes = UnionCursor(contents.roots.values(), MARK_PATHS), list[Note]()
     while (found := await contents.drive(cursor.next_entries())) is not None:
         notes += notes_in(found[1])
-    return Timeline(read_marks(notes), contents.all_heads, now)
+    return read_marks(notes)

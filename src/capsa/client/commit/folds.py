@@ -12,12 +12,14 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.current import Branch, CurrentContents
+from capsa.client.catalog.lifecycle import find_marks
 from capsa.core.catalog.entries import StoredEntry
 from capsa.core.catalog.entry_copy import is_mergeable_entry, next_entry_batch
 from capsa.core.catalog.folds import LEAVES_MAX, NOT_MERGEABLE, MergeProgress, choose
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.ids import NodeId
+from capsa.core.lifecycle.marks import MergeMark
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 _PATIENCE_SECONDS: Final = 3.0
@@ -61,6 +63,19 @@ async def find_entries_to_merge(
                 if room <= 0:
                     break
     return found
+
+
+async def find_new_merge_marks(before: CurrentContents, shares: Sequence[MergeBatch]) -> list[MergeMark]:
+    """Return the marks that keep the ages of merged entries known. There are none unless a bucket has had rules."""
+    merged = {share.fold.head for share in shares}
+    if not (heads := [head for head in before.all_heads if head.digest in merged]):
+        return []
+    with suppress(IntegrityError, NotFoundError, UnreachableError, TimeoutError):
+        async with asyncio.timeout(_PATIENCE_SECONDS):
+            if written := await find_marks(before):
+                marks = (MergeMark.of(head, is_fork=before.branches.get(head) is Branch.BEYOND) for head in heads)
+                return [mark for mark in marks if mark not in written]
+    return []
 
 
 def reduce_after_conflict(shares: Sequence[MergeBatch]) -> list[MergeBatch]:

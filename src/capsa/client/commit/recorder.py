@@ -14,7 +14,7 @@ from capsa.client.catalog.contents import CatalogPageCache
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
 from capsa.client.claim.signer import Block, OpenClaim, Signer, store_small_blocks
 from capsa.client.commit import forks
-from capsa.client.commit.folds import MergeBatch, find_entries_to_merge, reduce_after_conflict
+from capsa.client.commit.folds import MergeBatch, find_entries_to_merge, find_new_merge_marks, reduce_after_conflict
 from capsa.client.commit.holders import NoHolderError, lacks_remote_copy, require_target
 from capsa.client.commit.salvage import Salvage
 from capsa.client.copies.replication import find_irreplaceable
@@ -26,6 +26,7 @@ from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, VersionEntry
 from capsa.core.catalog.folds import MERGES_MAX, MergeProgress, seen_by
 from capsa.core.catalog.heads import Head, make_head
 from capsa.core.catalog.histories import HistoryItem, RetainedError
+from capsa.core.catalog.notes import make_note
 from capsa.core.catalog.page_lifetimes import page_claims
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.removals import CapRoot, Marker, Tombstone, VersionVector, tombstones_in
@@ -46,6 +47,7 @@ from capsa.core.control.commands import (
 from capsa.core.control.packs import CheckFormats
 from capsa.core.control.status import Status
 from capsa.core.copies.redundancy import Redundancy
+from capsa.core.encoding import encode
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.errors import (
@@ -546,6 +548,8 @@ class CatalogTransaction:
         needs_target: bool = False,
     ) -> HeadReplication:
         recorder, owner, entries, superseded = self._recorder, self._recorder.owner, self.entries, self._superseded
+        for mark in await find_new_merge_marks(self.before, shares):
+            entries.append(make_note(mark.path, mark.kind, encode(mark), self.next_dot, self.lamport))
         update, folds = await self._insert(entries, shares)
         folds = [*folds, *forks.settled_branches(self.before, self.chain)][:MERGES_MAX]
         written = [*records.written, *update.pages]

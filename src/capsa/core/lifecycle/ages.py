@@ -1,84 +1,30 @@
 """Tell since when a catalog entry exists, whatever the clock of its writer showed.
 
 The modification time of a version cannot give its age: a restored or moved version keeps that time, a command stores
-the time of the local file, and the writer's clock may have been behind. So while any bucket has lifecycle rules, the
-catalog gets one *day mark* a day, which records how far each computer's catalog had got by then.
+the time of the local file, and the writer's clock may have been behind. So ages follow from the marks in the catalog
+(`capsa.core.lifecycle.marks`).
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
-from typing import Annotated, Final
-
-from msgspec import Meta, Struct
+from collections.abc import Iterable
+from typing import Final
 
 from capsa.core.catalog.chains import first_number
-from capsa.core.catalog.entries import Count, Dot
+from capsa.core.catalog.entries import Dot
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.histories import HistoryItem
 from capsa.core.catalog.labels import labels_of, stable_version_id
-from capsa.core.catalog.removals import Marker, Note
-from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.removals import Marker
 from capsa.core.catalog.view import PathView
-from capsa.core.encoding import decode
 from capsa.core.ids import NodeId
+from capsa.core.lifecycle.marks import DAY_SECONDS, DayMark, Mark, MergeMark, PauseMark, sequences_of, writer_of
 from capsa.core.store.collection import STEP_SECONDS_MAX, UPKEEP_SECONDS
-from capsa.errors import FormatError
 
-DAY_SECONDS: Final = 86400
-DAY_MARK: Final = b"lday"
-_FOLDER: Final = ".capsa-days/"
-MARK_PATHS: Final = PathRange.under(_FOLDER)
-_WRITER_SIZE: Final = 8
-_WRITERS_MAX: Final = 256
-_NOTE_SIZE_MAX: Final = 8192
 _CHAIN_LENGTH_MAX: Final = 2**32
 """More heads than a computer ever signs under one device id."""
-
-type _Writer = Annotated[bytes, Meta(min_length=_WRITER_SIZE, max_length=_WRITER_SIZE)]
-
-
-class DayMark(Struct, frozen=True, array_like=True):
-    """A record that the catalog had certain entries by a certain time. Later releases may append fields."""
-
-    time: Count
-    """The Unix time, by the latest of the clocks that agreed; 0 if the mark only records that they disagreed."""
-    is_confirmed: bool
-    """Whether other computers agreed on the time."""
-    lamport: Count
-    """The highest Lamport time in the catalog."""
-    sequences: Annotated[tuple[tuple[_Writer, Count], ...], Meta(max_length=_WRITERS_MAX)]
-    """The first bytes of each device's id, with the sequence number of its newest head."""
-
-    @classmethod
-    def of(cls, heads: Sequence[Head], time: int, *, is_confirmed: bool) -> DayMark:
-        """Describe a catalog by its heads, which must have been read before the time."""
-        sequences = sorted(_sequences_of(heads).items())[:_WRITERS_MAX]
-        return cls(time, is_confirmed, max((head.lamport for head in heads), default=0), tuple(sequences))
-
-    @property
-    def path(self) -> str:
-        """The catalog path of the mark's note, which is the same for a whole day."""
-        return f"{_FOLDER}{self.time // DAY_SECONDS:08}"
-
-
-DISPUTE: Final = DayMark(0, is_confirmed=False, lamport=0, sequences=())
-"""The mark that a host writes instead of the day's mark while the others do not confirm its clock."""
-
-
-def read_marks(notes: Iterable[Note]) -> list[DayMark]:
-    """Return the day marks among some notes, in the order in which they were written."""
-    marks = []
-    for note in sorted(notes, key=lambda note: (note.lamport, note.dot)):
-        try:
-            if note.mark == DAY_MARK:
-                marks.append(decode(DayMark, note.content, size_max=_NOTE_SIZE_MAX, grows=True))
-        except FormatError:
-            # The owner may have stored a file at this path, and its attributes are notes too.
-            continue
-    return marks
 
 
 def next_midnight(time: float) -> int:
@@ -93,43 +39,53 @@ def _last_midnight(time: float) -> int:
 class Timeline:
     """The day marks of a catalog, from which the ages of its entries follow."""
 
-    def __init__(self, marks: Sequence[DayMark], heads: Iterable[Head], now: float) -> None:
+    def __init__(self, marks: Iterable[Mark], heads: Iterable[Head], now: float) -> None:
         """`marks` must be in the order in which they were written, and `heads` are those of the current catalog."""
         self.now = now
-        self._written = marks
         self._marks: list[DayMark] = []
         self._begins = 0
         """The time before which no modification time is believed, even for the entries of the first mark."""
-        self._doubted = set[int]()
-        """The indexes of the marks before which a clock is known to have been wrong."""
+        self._after_pause = {0}
+        """The indexes of the day marks before which no bucket had rules."""
+        self._progress = defaultdict[bytes, list[tuple[int, int]]](list)
+        """For each device, its sequence number in each mark that names it, with the index of the day mark."""
+        self._after_fork: dict[bytes, int] = {}
+        """For each device whose catalog has forked, the index of the first day mark after the last merge."""
         for mark in marks:
             self._add(mark)
-        self._current = _sequences_of(heads)
-        self._progress = defaultdict[bytes, list[tuple[int, int]]](list)
-        """For each device, its sequence number in each mark that names it, with the index of that mark."""
-        for index, mark in enumerate(self._marks):
-            for writer, sequence in mark.sequences:
-                earlier = self._progress[writer]
-                earlier.append((max(sequence, earlier[-1][0]) if earlier else sequence, index))
+        self._current = sequences_of(heads)
         newest = {writer: progress[-1][0] for writer, progress in self._progress.items()} | self._current
         self._chains = [writer for writer, sequence in newest.items() if _is_in_chain(writer, sequence)]
 
-    def _add(self, mark: DayMark) -> None:
+    def _add(self, mark: Mark) -> None:
+        match mark:
+            case DayMark():
+                self._add_day(mark)
+            case MergeMark():
+                self._note_progress(mark.writer, mark.sequence)
+                if mark.is_fork:
+                    self._after_fork[mark.writer] = self.unmarked
+            case PauseMark():
+                self._after_pause.add(self.unmarked)
+
+    def _add_day(self, mark: DayMark) -> None:
         """Append a mark, unless its time shows that the clock was wrong. Leaving one out only makes entries younger."""
         last = self._marks[-1] if self._marks else None
-        if not 0 < mark.time <= self.now + DAY_SECONDS or (last is not None and mark.time < last.time):
-            self._doubted.add(len(self._marks))
+        if mark.time > self.now + DAY_SECONDS or (last is not None and mark.time < last.time):
             return
         if last and mark.time - last.time > STEP_SECONDS_MAX and not (last.is_confirmed and mark.is_confirmed):
             # So long a step is more likely the correction of a clock that was behind than real time.
-            self._marks.clear()
-            self._doubted.clear()
+            for earlier in (self._marks, self._after_pause, self._progress, self._after_fork):
+                earlier.clear()
             self._begins = _last_midnight(mark.time)
+        for writer, sequence in mark.sequences:
+            self._note_progress(writer, sequence)
         self._marks.append(mark)
 
-    def for_heads(self, heads: Iterable[Head]) -> Timeline:
-        """Return the timeline for a later state of the catalog, to which another computer may have added its head."""
-        return Timeline(self._written, heads, self.now)
+    def _note_progress(self, writer: bytes, sequence: int) -> None:
+        """Record that the next day mark includes a device's entries up to a sequence number."""
+        earlier = self._progress[writer]
+        earlier.append((max(sequence, earlier[-1][0]) if earlier else sequence, self.unmarked))
 
     @property
     def unmarked(self) -> int:
@@ -137,12 +93,13 @@ class Timeline:
         return len(self._marks)
 
     @property
-    def lacks_todays_mark(self) -> bool:
-        return not self._marks or self._marks[-1].time < _last_midnight(self.now)
+    def is_paused(self) -> bool:
+        """Whether the marks have not begun, or have paused because no bucket had rules."""
+        return self.unmarked in self._after_pause
 
     @property
-    def ends_with_dispute(self) -> bool:
-        return bool(self._written) and self._written[-1] == DISPUTE
+    def lacks_todays_mark(self) -> bool:
+        return self.is_paused or self._marks[-1].time < _last_midnight(self.now)
 
     def proven_time(self) -> int:
         """Return the time that has passed for a computer whose clock nobody confirms.
@@ -158,16 +115,17 @@ class Timeline:
         return min([next_midnight(self.now), *(time for time in pending if time > self.now)])
 
     def first_mark_with(self, dot: Dot, lamport: int) -> int:
-        """Return the index of the first mark that includes an entry; `unmarked` if none does."""
+        """Return the index of the first day mark that certainly includes an entry; `unmarked` if none does."""
         in_chains = (writer for writer in self._chains if _is_in_chain(writer, dot.sequence))
-        writer = next(in_chains, dot.device[:_WRITER_SIZE])
+        writer = next(in_chains, writer_of(dot.device))
         progress = self._progress.get(writer, [])
         if (place := bisect_left(progress, (dot.sequence, 0))) < len(progress):
-            return progress[place][1]
+            # Both branches of a fork use the same sequence numbers, and the earlier marks have seen only one of them.
+            return max(progress[place][1], self._after_fork.get(writer, 0))
         if dot.sequence <= self._current.get(writer, -1):
             return self.unmarked
-        # The writer's catalog was merged into another one, so only the Lamport time tells which marks include it.
-        later = range(progress[-1][1] + 1 if progress else 0, len(self._marks))
+        # The entry was merged before the marks began, or got a new id when a fork was merged.
+        later = range(max([progress[-1][1] if progress else 0, *self._after_fork.values()]), self.unmarked)
         return next((index for index in later if self._marks[index].lamport >= lamport), self.unmarked)
 
     def after_days(self, days: int, first_mark: int, stamped: float, *, is_upload_time: bool) -> int:
@@ -182,14 +140,14 @@ class Timeline:
         if latest < stamped <= self.now:
             # A computer that was restored from a disk image has used the entry's sequence number a second time.
             start = next_midnight(stamped)
-        elif is_upload_time and earliest <= stamped <= latest:
-            start = next_midnight(stamped)
-            # The writer's clock may have been behind, so only the mark is certain. But if no host has run for days, and
-            # no clock is in doubt, waiting for the mark would keep the last uploads for all those days longer.
-            if first_mark and (latest < start + DAY_SECONDS or first_mark in self._doubted):
-                start = max(start, latest)
-        else:
+        elif not (is_upload_time and earliest <= stamped <= latest):
             start = next_midnight(latest)
+        elif first_mark in self._after_pause:
+            # As in S3, a new rule applies to the existing objects by the times that their listing shows.
+            start = next_midnight(stamped)
+        else:
+            # The writer's clock may have been behind, so only the mark is certain.
+            start = max(next_midnight(stamped), latest)
         end = start + days * DAY_SECONDS
         return end if is_marked else max(end, next_midnight(self.now))
 
@@ -219,11 +177,6 @@ class Ages:
             # No two uploads have the same time, so another version with this time shows that one was restored.
             is_upload_time = bool(labels.md5) and len(self._ids_by_time[item.mtime_ns]) == 1
         return self._timeline.after_days(days, first_mark, item.mtime_ns // 10**9, is_upload_time=is_upload_time)
-
-
-def _sequences_of(heads: Iterable[Head]) -> dict[bytes, int]:
-    # The empty heads that close a forked history have the highest possible numbers.
-    return dict(sorted((head.device[:_WRITER_SIZE], head.sequence) for head in heads if head.entries))
 
 
 def _is_in_chain(writer: bytes, sequence: int) -> bool:

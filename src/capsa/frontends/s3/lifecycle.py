@@ -20,8 +20,8 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.lifecycle_rules import DAYS_MAX, FilterForm, LifecycleRule, ObjectFilter
 from capsa.core.encoding import encode
 from capsa.core.files.names import PATH_SIZE_MAX
-from capsa.core.lifecycle.ages import DAY_SECONDS
 from capsa.core.lifecycle.expiry import Deadline
+from capsa.core.lifecycle.marks import DAY_SECONDS
 from capsa.core.uploads import Upload
 from capsa.core.xml_reader import Element
 from capsa.errors import CapsaError

@@ -18,6 +18,7 @@ from capsa.client.uploads.notes import read_uploads
 from capsa.core.access import LOCAL_ID_PREFIX, AccessKey, Right
 from capsa.core.catalog.histories import history_of
 from capsa.core.catalog.labels import FolderRules, Labels, Versioning
+from capsa.core.catalog.pages import PAGE_SIZE_MAX
 from capsa.core.uploads import paths_of_unexpired
 from capsa.errors import CapsaError
 from capsa.runtime import TaskGroup, concurrently
@@ -44,6 +45,7 @@ _CLOCK_ERRORS_SECONDS: Final = (3000, 36_000, 3 * DAY_SECONDS, 400 * DAY_SECONDS
 _STEPS_DAYS: Final = (0.3, 0.6, 1.0, 1.0, 3.0)
 _BEFORE_MIDNIGHT_SECONDS: Final = 1500
 _RETENTION_SECONDS: Final = 4 * DAY_SECONDS
+_FILLING_SIZE: Final = 6000
 _SCAN_SECONDS: Final = 2.0
 """More time than a pass needs to get from one of its commits to the next."""
 _LAST_STEPS_DAYS: Final = (6, 6, 6, 6, 6)
@@ -72,6 +74,7 @@ class LifecycleTrial:
                 error := await self._programs.ask(self._any_host(), partial(self._make, bucket, versioning))
             ) is not True:
                 violated(Invariant.CAN_PUT, f"the rules of {bucket} cannot be set: {error!r}")
+        await self._programs.ask(self._any_host(), self._separate_buckets_from_marks)
         await self._apply_everywhere()
         for event in events:
             servers.world.trace.note("act", event)
@@ -94,6 +97,15 @@ class LifecycleTrial:
         await view.refresh()
         await set_lifecycle(view, bucket, self._policy.rules_of(bucket))
         return True
+
+    async def _separate_buckets_from_marks(self, view: ObjectView) -> None:
+        """Fill a catalog page between the day marks and the buckets, so that the buckets' page is not new each day."""
+
+        async def write(number: int) -> None:
+            labels = Labels(headers=(("x-amz-meta-filling", self._rng.randbytes(_FILLING_SIZE // 2).hex()),))
+            await view.write(f"filling/{number}", in_one_piece(b""), len, lambda: labels)
+
+        await concurrently(map(write, range(PAGE_SIZE_MAX // _FILLING_SIZE + 1)))
 
     async def _let_happen(self, event: LifecycleEvent) -> None:
         rng, home = self._rng, self._any_host()

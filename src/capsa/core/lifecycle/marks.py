@@ -1,0 +1,108 @@
+"""The notes from which the ages of catalog entries follow (`capsa.core.lifecycle.ages`).
+
+While any bucket has lifecycle rules, the catalog gets one *day mark* a day, which records how far each computer's
+catalog had got by then. Two rarer marks record what a day mark could miss: a merged catalog, and the end of all rules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Annotated, ClassVar, Final
+
+from msgspec import Meta, Struct
+
+from capsa.core.catalog.entries import Count
+from capsa.core.catalog.heads import Head
+from capsa.core.catalog.removals import Note
+from capsa.core.catalog.scan import PathRange
+from capsa.core.encoding import decode
+from capsa.errors import FormatError
+
+DAY_SECONDS: Final = 86400
+_FOLDER: Final = ".capsa-days/"
+MARK_PATHS: Final = PathRange.under(_FOLDER)
+_WRITER_SIZE: Final = 8
+_WRITERS_MAX: Final = 256
+_NOTE_SIZE_MAX: Final = 8192
+
+type _Writer = Annotated[bytes, Meta(min_length=_WRITER_SIZE, max_length=_WRITER_SIZE)]
+
+
+class DayMark(Struct, frozen=True, array_like=True):
+    """A record that the catalog had certain entries by a certain time. Later releases may append fields."""
+
+    kind: ClassVar[bytes] = b"lday"
+    time: Count
+    """The Unix time, by the latest of the clocks that agreed."""
+    is_confirmed: bool
+    """Whether other computers agreed on the time."""
+    lamport: Count
+    """The highest Lamport time in the catalog."""
+    sequences: Annotated[tuple[tuple[_Writer, Count], ...], Meta(max_length=_WRITERS_MAX)]
+    """The first bytes of each device's id, with the sequence number of its newest head."""
+
+    @classmethod
+    def of(cls, heads: Sequence[Head], time: int, *, is_confirmed: bool) -> DayMark:
+        """Describe a catalog by its heads, which must have been read before the time."""
+        sequences = sorted(sequences_of(heads).items())[:_WRITERS_MAX]
+        return cls(time, is_confirmed, max((head.lamport for head in heads), default=0), tuple(sequences))
+
+    @property
+    def path(self) -> str:
+        """The catalog path of the mark's note, which is the same for a whole day."""
+        return f"{_FOLDER}{self.time // DAY_SECONDS:08}"
+
+
+class MergeMark(Struct, frozen=True, array_like=True):
+    """A record that a head's entries were copied into another catalog, so that no later day mark may see that head.
+
+    Later releases may append fields.
+    """
+
+    kind: ClassVar[bytes] = b"lmrg"
+    path: ClassVar[str] = f"{_FOLDER}merges"
+    writer: _Writer
+    sequence: Count
+    is_fork: bool
+    """Whether the head is a branch of a fork, whose sequence numbers the earlier marks know for other entries."""
+
+    @classmethod
+    def of(cls, head: Head, *, is_fork: bool) -> MergeMark:
+        """Describe the head whose entries are copied."""
+        return cls(writer_of(head.device), head.sequence, is_fork)
+
+
+class PauseMark(Struct, frozen=True, array_like=True):
+    """A record that no bucket has rules any more, so that the day marks pause. Later releases may append fields."""
+
+    kind: ClassVar[bytes] = b"lend"
+    path: ClassVar[str] = f"{_FOLDER}pauses"
+
+
+type Mark = DayMark | MergeMark | PauseMark
+
+_KINDS: Final[dict[bytes, type[Mark]]] = {one.kind: one for one in (DayMark, MergeMark, PauseMark)}
+
+
+def read_marks(notes: Iterable[Note]) -> list[Mark]:
+    """Return the marks among some notes, in the order in which they were written."""
+    marks: list[Mark] = []
+    for note in sorted(notes, key=lambda note: (note.lamport, note.dot)):
+        try:
+            if kind := _KINDS.get(note.mark):
+                marks.append(decode(kind, note.content, size_max=_NOTE_SIZE_MAX, grows=True))
+        except FormatError:
+            # The owner may have stored a file at this path, and its attributes are notes too.
+            continue
+    return marks
+
+
+def writer_of(device: bytes) -> bytes:
+    """Return the bytes by which marks name a device."""
+    return device[:_WRITER_SIZE]
+
+
+def sequences_of(heads: Iterable[Head]) -> dict[bytes, int]:
+    """Return the highest sequence number of each device that has entries, by the name that it has in marks."""
+    # The empty heads that close a forked history have the highest possible numbers.
+    return dict(sorted((writer_of(head.device), head.sequence) for head in heads if head.entries))
