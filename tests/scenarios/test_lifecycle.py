@@ -20,6 +20,7 @@ from capsa.core.access import Right
 from capsa.core.catalog.labels import FolderRules, Versioning
 from capsa.core.catalog.lifecycle_rules import LifecycleRule, ObjectFilter
 from capsa.core.lifecycle.expiry import Lifecycle
+from capsa.errors import RefusedError
 from capsa.runtime import TaskGroup
 from capsa.testing.world.inspection import copy_disk
 from tests.scenarios.bucket_store import DAY, TAGS, run_in_store
@@ -87,10 +88,20 @@ def test_an_upload_gets_its_days_on_a_computer_that_has_started_with_the_time_of
     @run_in_store(tmp_path, "a", servers="")
     async def _(store):
         await store.set_rules(TWO_DAYS)
-        await store.keys_on(0.6)
         await store.write("written on day 20")
         assert await store.keys_on(20.1, 21.1, 22) == ["written on day 20"]
         assert await store.keys_on(23, 24) == []
+
+
+@pytest.mark.safety
+def test_the_first_rule_is_refused_on_a_host_whose_clock_the_others_dispute(tmp_path):
+    @run_in_store(tmp_path)
+    async def _(store):
+        store.set_day(-10, "a")
+        with pytest.raises(RefusedError, match="do not confirm its clock"):
+            await store.set_rules(TWO_DAYS)
+        await store.set_rules(TWO_DAYS, home="b")
+        await store.set_rules(replace(TWO_DAYS, days=3))
 
 
 def test_a_rule_that_is_set_again_after_a_pause_applies_at_once_to_the_uploads_of_that_pause(tmp_path):
@@ -117,8 +128,8 @@ async def put_while_offline(store, home):
 
 
 @pytest.mark.safety
-@pytest.mark.parametrize("can_merge", [True, False], ids=["the fork is merged", "the merge has to wait"])
-def test_a_file_that_a_disk_image_has_stored_under_an_old_sequence_number_gets_its_days(tmp_path, can_merge):
+@pytest.mark.parametrize("merger", ["the server", "the restored computer", "nobody at first"])
+def test_a_file_that_a_disk_image_has_stored_under_an_old_sequence_number_gets_its_days(tmp_path, merger):
     @run_in_store(tmp_path, "a b", servers="a")
     async def _(store):
         await store.set_rules(TWO_DAYS)
@@ -132,8 +143,12 @@ def test_a_file_that_a_disk_image_has_stored_under_an_old_sequence_number_gets_i
         await put_while_offline(store, "b")
         store.start("b")
         await store.settle()
+        if merger == "the restored computer":
+            await store.grid.put("b", {"other": b"content"})
+            await store.settle()
         await store.stop("b")
-        with nullcontext() if can_merge else patch.object(forks, "next_branch_entries", return_value=[]):
+        without_merge = patch.object(forks, "next_branch_entries", return_value=[])
+        with without_merge if merger == "nobody at first" else nullcontext():
             assert await store.keys_on(11) == ["file"]
         assert await store.keys_on(12, 13, 14) == ["file"]
         assert await store.keys_on(16, 17) == []
@@ -208,7 +223,7 @@ def test_a_versioned_object_is_hidden_and_then_removed_with_its_marker_but_not_w
         await store.set_rules(replace(TWO_DAYS, noncurrent_days=1), markers)
         await store.write("plain")
         await store.write("retained", retain_until=int(store.first_midnight + 9.5 * DAY))
-        assert await store.keys_on(0.6, 3.1) == []
+        assert await store.keys_on(0.6, 1, 3.1) == []
         assert await store.keys_on(4.1, history=True) == ["plain", "plain", "retained", "retained"]
         assert await store.keys_on(5.2, 5.3, 9.4, history=True) == ["retained", "retained"]
         assert await store.keys_on(10.1, 10.2, history=True) == []
@@ -226,7 +241,7 @@ def test_a_rule_aborts_only_the_uploads_that_are_due_in_its_bucket_and_prefix(tm
         await store.set_rules(LifecycleRule("uploads", filter=ObjectFilter(prefix="x"), upload_days=1))
         for name in (names := ["b/x", "b/y", "c/x"]):
             await store.ask("a", lambda view, name=name: Uploads().begin(view, name, (), 0, None))
-        assert await unfinished_on(0.6) == await unfinished_on(1.9) == names
+        assert await unfinished_on(1) == await unfinished_on(1.9) == names
         assert await unfinished_on(2.1) == names[1:]
 
 

@@ -13,7 +13,7 @@ from capsa.core.catalog.removals import notes_in
 from capsa.core.encoding import encode
 from capsa.core.ids import NodeId
 from capsa.core.lifecycle.ages import Ages, Timeline
-from capsa.core.lifecycle.marks import DayMark, MergeMark, PauseMark, read_marks
+from capsa.core.lifecycle.marks import DayMark, MergeMark, PauseMark, read_marks, select_needed
 from tests.core.catalog.samples import DESKTOP, LAPTOP
 from tests.core.lifecycle.samples import DAY, START, at, head, mark, removed, timeline, uploaded, view_of
 from tests.fuzz.targets.notes import vectors_of
@@ -113,6 +113,15 @@ def test_entries_that_are_merged_before_a_day_mark_has_seen_them_count_from_the_
 def test_an_entry_whose_sequence_number_a_fork_may_have_reused_counts_from_the_merge(forked, writer, day):
     marks = [*(mark(day, day - 1) for day in range(1, 10)), MergeMark.of(head(2, forked), is_fork=True), mark(10, 9)]
     assert due_day(Timeline(marks, [head(9)], at(20)), uploaded(2, dot=Dot(writer, 2, 0))) == day
+
+
+def test_a_device_gets_one_mark_for_its_merges_between_two_day_marks_and_none_without_day_marks():
+    first, second, fork = (MergeMark.of(head(number, DESKTOP), is_fork=number == 3) for number in (1, 2, 3))
+    assert select_needed([first], []) == []
+    assert select_needed([second, fork], [mark(1, 1), first]) == [fork]
+    assert select_needed([first, second], [mark(1, 1), first, mark(2, 1)]) == [second]
+    version = describe(uploaded(2, dot=Dot(DESKTOP, 2, 0)), b"")
+    assert due_day(Timeline([mark(1, 5), mark(9, 5), first, mark(10, 6)], [head(6)], at(20)), version) == 14
 
 
 def test_the_entries_of_a_merged_catalog_and_of_a_fork_get_an_age_too():

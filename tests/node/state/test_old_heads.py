@@ -281,7 +281,8 @@ def test_a_time_at_which_all_holders_were_offline_is_reported_even_after_thinnin
         pytest.param([1, 2, 3, 5], [1, 2, 5], id="offline within one minute"),
     ],
 )
-def test_the_head_that_ends_a_gap_is_not_thinned_out_since_its_pages_may_be_those_of_a_missed_head(seen, kept):
+def test_the_head_that_ends_a_gap_is_not_thinned_out(seen, kept):
+    """Its pages may be those of a missed head, which another node keeps."""
     heads = chain_signed_at(NOW, NOW + DAY, *(NOW + 2 * DAY + seconds for seconds in (0, 5, 10)))
     holder = holder_with(*((one, one.created) for one in heads if one.sequence in seen))
     for day in (3, 9):

@@ -7,7 +7,7 @@ harmless that two servers find the same object, or that a program changes an obj
 from __future__ import annotations
 
 import logging
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -16,11 +16,12 @@ import msgspec
 from blake3 import blake3
 
 from capsa.api.home.connection import CommandContext
+from capsa.api.lifecycle.marks import mark_day, pause_marks
 from capsa.api.snapshots.notes import StateFiles
 from capsa.api.view.guard import BackedUpFolders, CatalogContext
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.lifecycle import find_buckets_with_rules, read_timeline
-from capsa.client.commit.changes import UNPLACED, Change, ChangeSet, NewNote
+from capsa.client.commit.changes import UNPLACED, Change, ChangeSet
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.uploads.blocks import free_blocks
 from capsa.client.uploads.notes import adding, end_note, read_beginnings
@@ -36,7 +37,6 @@ from capsa.core.ids import CLAIM_ID_SIZE
 from capsa.core.lifecycle.ages import next_midnight
 from capsa.core.lifecycle.expiry import NEVER, Lifecycle
 from capsa.core.lifecycle.index import DueIndex, key_of, list_leaves, paths_in
-from capsa.core.lifecycle.marks import DayMark, PauseMark
 from capsa.core.text.quantities import count_of
 from capsa.core.uploads import paths_of_unexpired
 from capsa.errors import ChangedError
@@ -56,7 +56,7 @@ async def apply_rules(connection: CommandContext) -> float:
     """
     contents = await connection.contents()
     if not (buckets := await find_buckets_with_rules(contents)):
-        await _pause_marks(connection, contents)
+        await pause_marks(connection, contents)
         return NEVER
     contents.check_whole("Nothing can expire now")
     # The time is read after the catalog, so that the day mark claims nothing that had not happened yet.
@@ -66,11 +66,8 @@ async def apply_rules(connection: CommandContext) -> float:
     if time.is_disputed:
         _log.warning("this host applies no lifecycle rules, because the other computers do not confirm its clock")
         return 0
-    timeline = await read_timeline(contents, time.earliest)
-    if timeline.lacks_todays_mark:
-        mark = DayMark.of(contents.all_heads, time.latest, is_confirmed=time.is_confirmed)
-        await _commit_mark(connection, mark, only_if_first=not timeline.is_paused)
-        timeline = await read_timeline(await connection.contents(), time.earliest)
+    await mark_day(connection, contents, time)
+    timeline = await read_timeline(await connection.contents(), time.earliest)
     now = time.earliest if time.is_confirmed else timeline.proven_time()
     indexes, next_due = await connection.workers.run(Lane.READ, _load_indexes, connection), NEVER
     before, names = dict(indexes), set[bytes]()
@@ -89,26 +86,6 @@ async def apply_rules(connection: CommandContext) -> float:
     if time.is_confirmed or next_due <= now:
         return min(next_due, next_midnight(time.earliest))
     return timeline.next_proof()
-
-
-async def _pause_marks(connection: CommandContext, contents: CurrentContents) -> None:
-    """Record that the day marks pause, if the last rule has just been removed."""
-    timeline = await read_timeline(contents, connection.clock.now())
-    if timeline.is_paused or contents.gaps:
-        return
-    if (await connection.link.ask(CheckExpiry())).is_responsible:
-        await _commit_mark(connection, PauseMark(), only_if_first=False)
-
-
-async def _commit_mark(connection: CommandContext, mark: DayMark | PauseMark, *, only_if_first: bool) -> None:
-    """Commit a mark. With `only_if_first`, nothing happens if another host has committed one at the same path."""
-
-    def check_is_first(kinds: Container[bytes]) -> None:
-        if only_if_first and mark.kind in kinds:
-            raise ChangedError("This day has its mark already.")
-
-    note = NewNote(mark.path, mark.kind, encode(mark), depends_on=mark.path, check=check_is_first)
-    await ChangeSet(connection.files().recorder, [adding(note)]).publish()
 
 
 def _load_indexes(connection: CommandContext) -> dict[bytes, DueIndex]:

@@ -19,7 +19,7 @@ from capsa.core.catalog.entry_copy import is_mergeable_entry, next_entry_batch
 from capsa.core.catalog.folds import LEAVES_MAX, NOT_MERGEABLE, MergeProgress, choose
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.ids import NodeId
-from capsa.core.lifecycle.marks import MergeMark
+from capsa.core.lifecycle.marks import MergeMark, select_needed
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 _PATIENCE_SECONDS: Final = 3.0
@@ -68,14 +68,16 @@ async def find_entries_to_merge(
 async def find_new_merge_marks(before: CurrentContents, shares: Sequence[MergeBatch]) -> list[MergeMark]:
     """Return the marks that keep the ages of merged entries known. There are none unless a bucket has had rules."""
     merged = {share.fold.head for share in shares}
-    if not (heads := [head for head in before.all_heads if head.digest in merged]):
-        return []
+    # The head of any branch may be merged first, after which another branch takes its place.
+    forked = {head.device for head, branch in before.branches.items() if branch is not Branch.CONTAINED}
+    heads = (head for head in before.all_heads if head.digest in merged and head.entries)
+    marks = [MergeMark.of(head, is_fork=head.device in forked) for head in heads]
+    # If the existing marks cannot be read, all are added, because a needless mark does no harm.
     with suppress(IntegrityError, NotFoundError, UnreachableError, TimeoutError):
-        async with asyncio.timeout(_PATIENCE_SECONDS):
-            if written := await find_marks(before):
-                marks = (MergeMark.of(head, is_fork=before.branches.get(head) is Branch.BEYOND) for head in heads)
-                return [mark for mark in marks if mark not in written]
-    return []
+        if marks:
+            async with asyncio.timeout(_PATIENCE_SECONDS):
+                return select_needed(marks, await find_marks(before))
+    return marks
 
 
 def reduce_after_conflict(shares: Sequence[MergeBatch]) -> list[MergeBatch]:

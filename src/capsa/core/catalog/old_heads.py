@@ -103,12 +103,11 @@ def thin_by_age(arrivals: Sequence[int], *, now: float, ripe: float) -> list[int
     return [arrived for arrived, replaced in pairwise(arrivals) if goes(arrived, replaced)]
 
 
-def find_resumptions(arrivals: Sequence[int], gone: Container[int | None], *, ripe: float) -> list[int]:
-    """Among the heads of a device that thinning would delete, select those that directly follow a head that stays.
+def first_of_each_run(arrivals: Sequence[int], gone: Container[int | None], *, ripe: float) -> list[int]:
+    """Select the first head of each run of consecutive heads that thinning would delete.
 
-    If this node has missed heads before such a head, one of them may be the last of its minute, hour or day. Other
-    nodes then keep it, and need its pages. Heads are ascending arrival times, and those that were superseded at or
-    before the Unix time `ripe` are left out. The oldest head counts too, because the node may have just joined.
+    Heads are given and returned as ascending arrival times. Those that were superseded at or before the Unix time
+    `ripe` are left out, because they have expired.
     """
     triples = zip((None, *arrivals), arrivals, arrivals[1:], strict=False)
     return [at for before, at, replaced in triples if at in gone and before not in gone and replaced > ripe]

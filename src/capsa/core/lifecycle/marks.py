@@ -7,6 +7,7 @@ catalog had got by then. Two rarer marks record what a day mark could miss: a me
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import takewhile
 from typing import Annotated, ClassVar, Final
 
 from msgspec import Meta, Struct
@@ -54,7 +55,7 @@ class DayMark(Struct, frozen=True, array_like=True):
 
 
 class MergeMark(Struct, frozen=True, array_like=True):
-    """A record that a head's entries were copied into another catalog, so that no later day mark may see that head.
+    """A record that a head's entries were copied into another catalog. Later day marks may never see that head.
 
     Later releases may append fields.
     """
@@ -95,6 +96,19 @@ def read_marks(notes: Iterable[Note]) -> list[Mark]:
             # The owner may have stored a file at this path, and its attributes are notes too.
             continue
     return marks
+
+
+def select_needed(merges: Iterable[MergeMark], written: Sequence[Mark]) -> list[MergeMark]:
+    """Select the marks of merges that tell something new, given all marks in the catalog.
+
+    One merge of a device is enough between two day marks. Otherwise each commit would add a mark while a wrong clock
+    makes an active device seem inactive.
+    """
+    if not any(isinstance(mark, DayMark) for mark in written):
+        return []
+    recent = takewhile(lambda mark: not isinstance(mark, DayMark), reversed(written))
+    known = {(mark.writer, mark.is_fork) for mark in recent if isinstance(mark, MergeMark)}
+    return [mark for mark in merges if mark not in written and (mark.writer, mark.is_fork) not in known]
 
 
 def writer_of(device: bytes) -> bytes:

@@ -30,7 +30,7 @@ from capsa.core.catalog.old_heads import (
     OLD_HEADS_SIZE_MAX,
     HistoryGap,
     find_gap_start,
-    find_resumptions,
+    first_of_each_run,
     fit_into_reply,
     group_thinned,
     may_have_unrecorded_gap,
@@ -350,8 +350,9 @@ class OldHeads:
         """Delete a device's `aged` heads and those of its bursts, and record that in the same transaction."""
         in_bursts, kept = thin_bursts(times, now=now)
         gone = {*aged, *in_bursts}
-        # The missed heads' pages that were copied to this node later are also those of the head that ended the gap.
-        gone -= {at for at in find_resumptions(times, gone, ripe=ripe) if self._follows_gap(device, at, times[0])}
+        # A head that this node has missed may be the last of its minute, hour or day, which other nodes keep. Those of
+        # its pages that were copied to this node later also belong to the head that ended the gap, so that head stays.
+        gone -= {at for at in first_of_each_run(times, gone, ripe=ripe) if self._follows_gap(device, at, times[0])}
         keys = [key for at in gone for key in (*_keys(device, at), _thinned_key(device, at))]
         keys += (previous for at in kept if self._database.value(previous := _keys(device, at)[1]))
 
@@ -366,6 +367,7 @@ class OldHeads:
     def _follows_gap(self, device: str, arrived: int, first_arrival: int) -> bool:
         """Whether this node has missed a device's heads directly before the one that arrived at a Unix time."""
         if record := self._thinned_until(device, arrived):
+            # If a head that was thinned out came before the missed ones, all of them were in one period with this head.
             return 0 < record.missed <= record.start
         head = _parse(self._database.value(_keys(device, arrived)[0]) or b"") if arrived == first_arrival else None
         return head is not None and head.previous != NO_HEAD
