@@ -105,6 +105,8 @@ class LifecycleTrial:
             labels = Labels(headers=(("x-amz-meta-filling", self._rng.randbytes(_FILLING_SIZE // 2).hex()),))
             await view.write(f"filling/{number}", in_one_piece(b""), len, lambda: labels)
 
+        await make_top_folder(view, "filling", FolderRules())
+        await view.refresh()
         await concurrently(map(write, range(PAGE_SIZE_MAX // _FILLING_SIZE + 1)))
 
     async def _let_happen(self, event: LifecycleEvent) -> None:
