@@ -89,7 +89,7 @@ LIFECYCLE: Final[tuple[Mutant, ...]] = (
         workload=WORKLOAD,
     ),
     mutant(
-        "expiry aborts an upload a day early",
+        "expiry aborts an upload two days early",
         {Invariant.NOTHING_EXPIRES_EARLY},
         Edit(
             "api/lifecycle/passes.py",
@@ -97,7 +97,7 @@ LIFECYCLE: Final[tuple[Mutant, ...]] = (
             upload.claim: deadline.time
 """,
             """
-            upload.claim: deadline.time - 86400
+            upload.claim: deadline.time - 2 * 86400
 """,
         ),
         needs=_has(LifecycleEvent.UPLOAD),

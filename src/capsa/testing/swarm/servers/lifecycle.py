@@ -45,6 +45,7 @@ _CLOCK_ERRORS_SECONDS: Final = (3000, 36_000, 3 * DAY_SECONDS, 400 * DAY_SECONDS
 _STEPS_DAYS: Final = (0.3, 0.6, 1.0, 1.0, 3.0)
 _BEFORE_MIDNIGHT_SECONDS: Final = 1500
 _RETENTION_SECONDS: Final = 4 * DAY_SECONDS
+_FILLING: Final = "filling"
 _FILLING_SIZE: Final = 6000
 _SCAN_SECONDS: Final = 2.0
 """More time than a pass needs to get from one of its commits to the next."""
@@ -74,7 +75,9 @@ class LifecycleTrial:
                 error := await self._programs.ask(self._any_host(), partial(self._make, bucket, versioning))
             ) is not True:
                 violated(Invariant.CAN_PUT, f"the rules of {bucket} cannot be set: {error!r}")
-        await self._programs.ask(self._any_host(), self._separate_buckets_from_marks)
+        await self._programs.ask(self._any_host(), lambda view: make_top_folder(view, _FILLING, FolderRules()))
+        for home in servers.running:
+            await self._programs.ask(home, partial(self._separate_buckets_from_marks, home))
         await self._apply_everywhere()
         for event in events:
             servers.world.trace.note("act", event)
@@ -98,15 +101,13 @@ class LifecycleTrial:
         await set_lifecycle(view, bucket, self._policy.rules_of(bucket))
         return True
 
-    async def _separate_buckets_from_marks(self, view: ObjectView) -> None:
-        """Fill a catalog page between the day marks and the buckets, so that the buckets' page is not new each day."""
+    async def _separate_buckets_from_marks(self, home: str, view: ObjectView) -> None:
+        """Fill a page of a host's catalog between its day marks and its buckets, whose page then rarely changes."""
 
         async def write(number: int) -> None:
             labels = Labels(headers=(("x-amz-meta-filling", self._rng.randbytes(_FILLING_SIZE // 2).hex()),))
-            await view.write(f"filling/{number}", in_one_piece(b""), len, lambda: labels)
+            await view.write(f"{_FILLING}/{home} {number}", in_one_piece(b""), len, lambda: labels)
 
-        await make_top_folder(view, "filling", FolderRules())
-        await view.refresh()
         await concurrently(map(write, range(PAGE_SIZE_MAX // _FILLING_SIZE + 1)))
 
     async def _let_happen(self, event: LifecycleEvent) -> None:
