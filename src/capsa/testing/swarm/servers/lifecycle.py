@@ -66,8 +66,11 @@ class LifecycleTrial:
         self._oracle = ExpiryOracle(self._policy, done)
         self._changed = set[str]()
 
-    async def run(self, events: Sequence[LifecycleEvent]) -> None:
-        """Set the rules, and let the events happen; raise a `ViolationError` for a wrong or a missing expiry."""
+    async def run(self, events: Sequence[LifecycleEvent], *, fills_pages: bool) -> None:
+        """Set the rules, and let the events happen; raise a `ViolationError` for a wrong or a missing expiry.
+
+        With `fills_pages`, large catalog entries give the buckets other pages than the day marks.
+        """
         servers = self._servers
         await servers.require_quorum()
         for bucket, versioning in ((PLAIN, Versioning.UNSET), (VERSIONED, Versioning.ENABLED)):
@@ -75,9 +78,10 @@ class LifecycleTrial:
                 error := await self._programs.ask(self._any_host(), partial(self._make, bucket, versioning))
             ) is not True:
                 violated(Invariant.CAN_PUT, f"the rules of {bucket} cannot be set: {error!r}")
-        await self._programs.ask(self._any_host(), lambda view: make_top_folder(view, _FILLING, FolderRules()))
-        for home in servers.running:
-            await self._programs.ask(home, partial(self._separate_buckets_from_marks, home))
+        if fills_pages:
+            await self._programs.ask(self._any_host(), lambda view: make_top_folder(view, _FILLING, FolderRules()))
+            for home in servers.running:
+                await self._programs.ask(home, partial(self._separate_buckets_from_marks, home))
         await self._apply_everywhere()
         for event in events:
             servers.world.trace.note("act", event)

@@ -118,7 +118,9 @@ class ServersSimulation:
             await GrowthTrial(servers, self._plan.copies, self._done).run(self._plan.growth_events)
         calendar = Calendar(servers)
         if self._plan.lifecycle_events:
-            await LifecycleTrial(servers, calendar, self._done).run(self._plan.lifecycle_events)
+            # The oracle for the space in a year of churn expects catalog entries of the usual size.
+            trial = LifecycleTrial(servers, calendar, self._done)
+            await trial.run(self._plan.lifecycle_events, fills_pages=not self._plan.churn_events)
         if self._plan.churn_events:
             await ChurnTrial(servers, calendar, self._done).run(self._plan.churn_events)
         if self._plan.surplus_events:
