@@ -299,11 +299,15 @@ class Owner:
         self._shelf.pull_all(home)
         cluster.grid.places(home).buckets.clear()
         await cluster.command(how, partial(recover_from, cluster, home, self._shelf.plug(medium.copy(), home)))
-        for converted in (one.copy() for one in self._shelf.media.values() if one.is_in_network(cluster.card.network)):
+        for original in [one for one in self._shelf.media.values() if one.is_in_network(cluster.card.network)]:
+            converted = original.copy()
             before = dict(converted.objects)
             added = await self.add_target(home, self._shelf.plug(converted, home), converted.name)
             await cluster.command(how, sync_targets)
             if converted.objects != before:
+                # An update that failed after it had converted the descriptor has left only the former backup there.
+                if await enter_network_of(cluster, home, self._shelf.plug(original.copy(), home)):
+                    continue
                 violated(Invariant.TARGETS_KEPT, f"{home} has changed {converted.name} of a later network: {added!r}")
             cluster.coverage.note(RareEvent.FORMER_COMPUTER_REFUSED)
         cluster.lost.add(home)
