@@ -84,7 +84,7 @@ def test_a_write_by_a_clock_that_is_behind_gets_its_days_although_no_majority_co
 
 
 @pytest.mark.safety
-def test_an_upload_gets_its_days_on_a_computer_that_has_started_with_the_time_of_its_last_shutdown(tmp_path):
+def test_an_upload_does_not_expire_early_if_the_clock_still_showed_the_time_of_the_last_shutdown(tmp_path):
     @run_in_store(tmp_path, "a", servers="")
     async def _(store):
         await store.set_rules(TWO_DAYS)
@@ -128,8 +128,8 @@ async def put_while_offline(store, home):
 
 
 @pytest.mark.safety
-@pytest.mark.parametrize("merger", ["the server", "the restored computer", "nobody at first"])
-def test_a_file_that_a_disk_image_has_stored_under_an_old_sequence_number_gets_its_days(tmp_path, merger):
+@pytest.mark.parametrize("merger", ["the server", "the restored computer", "a later commit"])
+def test_a_file_stored_offline_after_a_restore_from_a_disk_image_does_not_expire_early(tmp_path, merger):
     @run_in_store(tmp_path, "a b", servers="a")
     async def _(store):
         await store.set_rules(TWO_DAYS)
@@ -148,14 +148,14 @@ def test_a_file_that_a_disk_image_has_stored_under_an_old_sequence_number_gets_i
             await store.settle()
         await store.stop("b")
         without_merge = patch.object(forks, "next_branch_entries", return_value=[])
-        with without_merge if merger == "nobody at first" else nullcontext():
+        with without_merge if merger == "a later commit" else nullcontext():
             assert await store.keys_on(11) == ["file"]
         assert await store.keys_on(12, 13, 14) == ["file"]
         assert await store.keys_on(16, 17) == []
 
 
 @pytest.mark.safety
-def test_a_file_from_a_long_absent_laptop_gets_its_days_although_its_catalog_is_merged_at_once(tmp_path):
+def test_a_file_from_a_long_absent_laptop_does_not_expire_early_when_its_catalog_is_merged(tmp_path):
     @run_in_store(tmp_path, "a b", servers="a")
     async def _(store):
         await store.set_rules(replace(TWO_DAYS, days=50))

@@ -92,7 +92,7 @@ def test_what_a_computer_wrote_while_it_was_offline_counts_from_its_return():
 
 @pytest.mark.safety
 @pytest.mark.parametrize("seen_before", [[], [head(1, DESKTOP)]], ids=["never seen", "seen long ago"])
-def test_entries_that_are_merged_before_a_day_mark_has_seen_them_count_from_the_merge(seen_before):
+def test_the_age_of_a_merged_entry_that_no_day_mark_includes_starts_at_the_merge(seen_before):
     first = DayMark.of([head(1), *seen_before], at(1), is_confirmed=True)
     merge = MergeMark.of(head(2, DESKTOP), is_fork=False)
     marks = [first, *(mark(day, day) for day in range(2, 10)), merge, mark(10, 10)]
@@ -110,12 +110,12 @@ def test_entries_that_are_merged_before_a_day_mark_has_seen_them_count_from_the_
         pytest.param(DESKTOP, LAPTOP, 6, id="another computer has forked"),
     ],
 )
-def test_an_entry_whose_sequence_number_a_fork_may_have_reused_counts_from_the_merge(forked, writer, day):
+def test_merging_a_fork_restarts_the_ages_of_only_the_forked_computers_entries(forked, writer, day):
     marks = [*(mark(day, day - 1) for day in range(1, 10)), MergeMark.of(head(2, forked), is_fork=True), mark(10, 9)]
     assert due_day(Timeline(marks, [head(9)], at(20)), uploaded(2, dot=Dot(writer, 2, 0))) == day
 
 
-def test_a_device_gets_one_mark_for_its_merges_between_two_day_marks_and_none_without_day_marks():
+def test_merging_a_catalog_adds_at_most_one_mark_a_day_and_none_if_no_rule_has_ever_existed():
     first, second, fork = (MergeMark.of(head(number, DESKTOP), is_fork=number == 3) for number in (1, 2, 3))
     assert select_needed([first], []) == []
     assert select_needed([second, fork], [mark(1, 1), first]) == [fork]

@@ -25,7 +25,7 @@ async def mark_day(connection: CommandContext, contents: CurrentContents, time: 
 
 
 async def pause_marks(connection: CommandContext, contents: CurrentContents) -> None:
-    """Record that the day marks pause, unless that is known. `contents` must have no bucket with rules."""
+    """Commit a pause mark once after the last lifecycle rule was removed. No bucket in `contents` may have rules."""
     timeline = await read_timeline(contents, connection.clock.now())
     if timeline.is_paused or contents.gaps:
         return
@@ -34,7 +34,7 @@ async def pause_marks(connection: CommandContext, contents: CurrentContents) -> 
 
 
 async def _commit(connection: CommandContext, mark: DayMark | PauseMark, *, only_if_first: bool) -> None:
-    """Commit a mark. With `only_if_first`, nothing happens if another host has committed one at the same path."""
+    """Add a mark to the catalog. With `only_if_first`, it is left out if another host has marked that day already."""
 
     def check_is_first(kinds: Container[bytes]) -> None:
         if only_if_first and mark.kind in kinds:

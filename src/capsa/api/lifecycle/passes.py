@@ -106,7 +106,10 @@ class _BucketPass:
     def __init__(
         self, connection: CommandContext, path: str, settings: FolderRules, clock_time: float, now: float
     ) -> None:
-        """`clock_time` is the Unix time that the clocks show, and `now` the one that has certainly passed."""
+        """Prepare the pass. `clock_time` is the current Unix time, and objects expire if they are due by `now`.
+
+        `now` is earlier than `clock_time` on a computer whose clock no other computer confirms.
+        """
         self._connection = connection
         self._recorder = connection.files().recorder
         self._path = path

@@ -27,13 +27,16 @@ async def find_buckets_with_rules(contents: CatalogView) -> dict[str, FolderRule
 
 
 async def read_timeline(contents: CurrentContents, now: float) -> Timeline:
-    """Return the marks, as they count at the Unix time `now`. A fork that is not merged yet counts as merged now."""
+    """Return the timeline that gives the ages of the catalog's entries at the Unix time `now`.
+
+    The entries of a device whose fork is not merged yet count as new, so that none of them expires.
+    """
     forks = (MergeMark.of(head, is_fork=True) for head, branch in contents.branches.items() if branch is Branch.BEYOND)
     return Timeline([*await find_marks(contents), *forks], contents.all_heads, now)
 
 
 async def find_marks(contents: CatalogView) -> list[Mark]:
-    """Return the marks in the catalog, in the order in which they were written."""
+    """Return the catalog's day marks, merge marks and pause marks, in the order in which they were written."""
     cursor, notes = UnionCursor(contents.roots.values(), MARK_PATHS), list[Note]()
     while (found := await contents.drive(cursor.next_entries())) is not None:
         notes += notes_in(found[1])

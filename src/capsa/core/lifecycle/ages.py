@@ -94,7 +94,7 @@ class Timeline:
 
     @property
     def is_paused(self) -> bool:
-        """Whether the marks have not begun, or have paused because no bucket had rules."""
+        """Whether the catalog has no day mark yet, or has got none since the last lifecycle rule was removed."""
         return self.unmarked in self._after_pause
 
     @property

@@ -74,7 +74,7 @@ class MergeMark(Struct, frozen=True, array_like=True):
 
 
 class PauseMark(Struct, frozen=True, array_like=True):
-    """A record that no bucket has rules any more, so that the day marks pause. Later releases may append fields."""
+    """A record that the last lifecycle rule was removed, which stops the day marks. Later releases may add fields."""
 
     kind: ClassVar[bytes] = b"lend"
     path: ClassVar[str] = f"{_FOLDER}pauses"

@@ -365,7 +365,10 @@ class OldHeads:
             self._database.write(replace_by_records)
 
     def _follows_gap(self, device: str, arrived: int, first_arrival: int) -> bool:
-        """Whether this node has missed a device's heads directly before the one that arrived at a Unix time."""
+        """Whether this node was offline, or had not joined, when the predecessor of a device's head was signed.
+
+        `arrived` is the Unix time at which the head arrived, and `first_arrival` that of the device's oldest kept head.
+        """
         if record := self._thinned_until(device, arrived):
             # If a head that was thinned out came before the missed ones, all of them were in one period with this head.
             return 0 < record.missed <= record.start
