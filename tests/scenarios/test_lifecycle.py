@@ -20,7 +20,6 @@ from capsa.core.access import Right
 from capsa.core.catalog.labels import FolderRules, Versioning
 from capsa.core.catalog.lifecycle_rules import LifecycleRule, ObjectFilter
 from capsa.core.lifecycle.expiry import Lifecycle
-from capsa.errors import RefusedError
 from capsa.runtime import TaskGroup
 from capsa.testing.world.inspection import copy_disk
 from tests.scenarios.bucket_store import DAY, TAGS, run_in_store
@@ -94,14 +93,19 @@ def test_an_upload_does_not_expire_early_if_the_clock_still_showed_the_time_of_t
 
 
 @pytest.mark.safety
-def test_the_first_rule_is_refused_on_a_host_whose_clock_the_others_dispute(tmp_path):
-    @run_in_store(tmp_path)
+@pytest.mark.parametrize(("homes", "servers"), [("a b", "a"), ("a b c", "a b c")], ids=["laptop", "server"])
+def test_an_upload_right_after_the_first_rule_gets_its_days_although_both_came_from_a_clock_that_is_behind(
+    tmp_path, homes, servers
+):
+    @run_in_store(tmp_path, homes, servers)
     async def _(store):
-        store.set_day(-10, "a")
-        with pytest.raises(RefusedError, match="do not confirm its clock"):
-            await store.set_rules(TWO_DAYS)
+        store.set_day(-10, "b")
         await store.set_rules(TWO_DAYS, home="b")
-        await store.set_rules(replace(TWO_DAYS, days=3))
+        await store.write("k", home="b")
+        await store.stop("b")
+        await store.settle()
+        assert await store.keys_on(0.6, 1, 2) == ["k"]
+        assert await store.keys_on(3, 4) == []
 
 
 def test_a_rule_that_is_set_again_after_a_pause_applies_at_once_to_the_uploads_of_that_pause(tmp_path):

@@ -14,7 +14,7 @@ from capsa.core.files.exact_names import name_of_path, path_of_name
 from capsa.core.lifecycle.ages import Ages, Timeline
 from capsa.core.lifecycle.descriptions import describe_rule
 from capsa.core.lifecycle.expiry import Lifecycle
-from capsa.core.lifecycle.marks import DayMark, MergeMark, read_marks
+from capsa.core.lifecycle.marks import DayMark, MergeMark, StartMark, read_marks
 from capsa.frontends.s3 import cors, documents, lifecycle, tags
 from capsa.frontends.s3.bodies import Body
 from capsa.frontends.s3.messages import Request
@@ -93,7 +93,7 @@ def _stored_rules(data):
 
 def _day_mark(data):
     """No mark makes an upload older than its own time says."""
-    notes = [Note("p", Dot(LAPTOP, 1, 0), 1, mark.kind, data) for mark in (MergeMark, DayMark)]
+    notes = [Note("p", Dot(LAPTOP, 1, 0), 1, mark.kind, data) for mark in (MergeMark, StartMark, DayMark)]
     marks = Timeline(read_marks(notes), [head(9)], at(9))
     assert Ages(marks, view_of(uploaded(1))).after_days(uploaded(1), 1) >= at(3)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Container
 
 from capsa.api.home.connection import CommandContext
@@ -11,7 +12,7 @@ from capsa.client.commit.changes import ChangeSet, NewNote
 from capsa.client.uploads.notes import adding
 from capsa.core.control.lifecycle import CheckExpiry, ExpiryConditions
 from capsa.core.encoding import encode
-from capsa.core.lifecycle.marks import DayMark, PauseMark
+from capsa.core.lifecycle.marks import DayMark, Mark, PauseMark, StartMark
 from capsa.errors import ChangedError
 
 
@@ -21,7 +22,14 @@ async def mark_day(connection: CommandContext, contents: CurrentContents, time: 
     if timeline.lacks_todays_mark:
         mark = DayMark.of(contents.all_heads, time.latest, is_confirmed=time.is_confirmed)
         # A pause may have begun today, and then ends with a second mark for this day.
-        await _commit(connection, mark, only_if_first=not timeline.is_paused)
+        await _commit(connection, mark, only_if_first=not timeline.lacks_first_mark)
+
+
+async def start_marks(connection: CommandContext, contents: CurrentContents) -> None:
+    """Commit a start mark once after the first lifecycle rule was set, so that later uploads get their full days."""
+    # By a clock that is behind, the day marks would lie in the future, and be ignored.
+    if (await read_timeline(contents, now=math.inf)).is_paused:
+        await _commit(connection, StartMark.of(contents.all_heads), only_if_first=False)
 
 
 async def pause_marks(connection: CommandContext, contents: CurrentContents) -> None:
@@ -33,7 +41,7 @@ async def pause_marks(connection: CommandContext, contents: CurrentContents) -> 
         await _commit(connection, PauseMark(), only_if_first=False)
 
 
-async def _commit(connection: CommandContext, mark: DayMark | PauseMark, *, only_if_first: bool) -> None:
+async def _commit(connection: CommandContext, mark: Mark, *, only_if_first: bool) -> None:
     """Add a mark to the catalog. With `only_if_first`, it is left out if another host has marked that day already."""
 
     def check_is_first(kinds: Container[bytes]) -> None:

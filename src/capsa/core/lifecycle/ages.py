@@ -7,10 +7,11 @@ the time of the local file, and the writer's clock may have been behind. So ages
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable
-from typing import Final
+from typing import Final, NamedTuple
 
 from capsa.core.catalog.chains import first_number
 from capsa.core.catalog.entries import Dot
@@ -20,7 +21,16 @@ from capsa.core.catalog.labels import labels_of, stable_version_id
 from capsa.core.catalog.removals import Marker
 from capsa.core.catalog.view import PathView
 from capsa.core.ids import NodeId
-from capsa.core.lifecycle.marks import DAY_SECONDS, DayMark, Mark, MergeMark, PauseMark, sequences_of, writer_of
+from capsa.core.lifecycle.marks import (
+    DAY_SECONDS,
+    DayMark,
+    Mark,
+    MergeMark,
+    PauseMark,
+    StartMark,
+    sequences_of,
+    writer_of,
+)
 from capsa.core.store.collection import STEP_SECONDS_MAX, UPKEEP_SECONDS
 
 _CHAIN_LENGTH_MAX: Final = 2**32
@@ -36,6 +46,15 @@ def _last_midnight(time: float) -> int:
     return int(time // DAY_SECONDS) * DAY_SECONDS
 
 
+class Arrival(NamedTuple):
+    """When an entry has reached the catalog, without any clock. An earlier arrival is the smaller one."""
+
+    first_mark: int
+    """The index of the first day mark that certainly includes the entry; `Timeline.unmarked` if none does."""
+    lamport: float
+    """The entry's Lamport time; infinite for an entry that is not committed yet."""
+
+
 class Timeline:
     """The day marks of a catalog, from which the ages of its entries follow."""
 
@@ -45,8 +64,8 @@ class Timeline:
         self._marks: list[DayMark] = []
         self._begins = 0
         """The time before which no modification time is believed, even for the entries of the first mark."""
-        self._after_pause = {0}
-        """The indexes of the day marks before which no bucket had rules."""
+        self._after_pause = {0: math.inf}
+        """For each day mark that follows a time without rules, by its index, the last Lamport time of that time."""
         self._progress = defaultdict[bytes, list[tuple[int, int]]](list)
         """For each device, its sequence number in each mark that names it, with the index of the day mark."""
         self._after_fork: dict[bytes, int] = {}
@@ -65,8 +84,10 @@ class Timeline:
                 self._note_progress(mark.writer, mark.sequence)
                 if mark.is_fork:
                     self._after_fork[mark.writer] = self.unmarked
+            case StartMark() if self.is_paused:
+                self._after_pause[self.unmarked] = mark.lamport
             case PauseMark():
-                self._after_pause.add(self.unmarked)
+                self._after_pause[self.unmarked] = math.inf
 
     def _add_day(self, mark: DayMark) -> None:
         """Append a mark, unless its time shows that the clock was wrong. Leaving one out only makes entries younger."""
@@ -89,17 +110,22 @@ class Timeline:
 
     @property
     def unmarked(self) -> int:
-        """What `first_mark_with` returns for an entry that is newer than all marks."""
+        """The index of the next day mark, which is the first to include the entries that are newer than all marks."""
         return len(self._marks)
 
     @property
     def is_paused(self) -> bool:
-        """Whether the catalog has no day mark yet, or has got none since the last lifecycle rule was removed."""
+        """Whether the marks say that no bucket has lifecycle rules."""
+        return self._after_pause.get(self.unmarked) == math.inf
+
+    @property
+    def lacks_first_mark(self) -> bool:
+        """Whether the catalog has no day mark yet, or has got none since a time without lifecycle rules."""
         return self.unmarked in self._after_pause
 
     @property
     def lacks_todays_mark(self) -> bool:
-        return self.is_paused or self._marks[-1].time < _last_midnight(self.now)
+        return self.lacks_first_mark or self._marks[-1].time < _last_midnight(self.now)
 
     def proven_time(self) -> int:
         """Return the time that has passed for a computer whose clock nobody confirms.
@@ -114,8 +140,10 @@ class Timeline:
         pending = (mark.time + UPKEEP_SECONDS for mark in self._marks)
         return min([next_midnight(self.now), *(time for time in pending if time > self.now)])
 
-    def first_mark_with(self, dot: Dot, lamport: int) -> int:
-        """Return the index of the first day mark that certainly includes an entry; `unmarked` if none does."""
+    def arrival_of(self, dot: Dot, lamport: int) -> Arrival:
+        return Arrival(self._first_mark_with(dot, lamport), lamport)
+
+    def _first_mark_with(self, dot: Dot, lamport: int) -> int:
         in_chains = (writer for writer in self._chains if _is_in_chain(writer, dot.sequence))
         writer = next(in_chains, writer_of(dot.device))
         progress = self._progress.get(writer, [])
@@ -128,12 +156,13 @@ class Timeline:
         later = range(max([progress[-1][1] if progress else 0, *self._after_fork.values()]), self.unmarked)
         return next((index for index in later if self._marks[index].lamport >= lamport), self.unmarked)
 
-    def after_days(self, days: int, first_mark: int, stamped: float, *, is_upload_time: bool) -> int:
+    def after_days(self, days: int, arrival: Arrival, stamped: float, *, is_upload_time: bool) -> int:
         """Return the Unix time at which an entry has existed for some days, rounded up to midnight UTC as S3 does.
 
-        `first_mark` comes from `first_mark_with`, and `stamped` is the time that the writer has recorded. That time
-        shortens the wait only if it is meant as the time of the upload, and the marks do not contradict it.
+        `stamped` is the time that the writer has recorded. That time shortens the wait only if it is meant as the time
+        of the upload, and the marks do not contradict it.
         """
+        first_mark = arrival.first_mark
         is_marked = first_mark < self.unmarked
         latest = self._marks[first_mark].time if is_marked else next_midnight(self.now)
         earliest = _last_midnight(self._marks[first_mark - 1].time) if first_mark else self._begins
@@ -142,7 +171,7 @@ class Timeline:
             start = next_midnight(stamped)
         elif not (is_upload_time and earliest <= stamped <= latest):
             start = next_midnight(latest)
-        elif first_mark in self._after_pause:
+        elif arrival.lamport <= self._after_pause.get(first_mark, -1):
             # As in S3, a new rule applies to the existing objects by the times that their listing shows.
             start = next_midnight(stamped)
         else:
@@ -157,26 +186,26 @@ class Ages:
 
     def __init__(self, timeline: Timeline, view: PathView) -> None:
         self._timeline = timeline
-        self._first_marks: dict[bytes, int] = {}
-        """By the id of each version, the first mark with any of its entries: compaction or a longer retention
-        records a version again."""
+        self._arrivals: dict[bytes, Arrival] = {}
+        """By the id of each version, the earliest arrival of its entries: compaction or a longer retention records a
+        version again."""
         self._ids_by_time = defaultdict[int, set[bytes]](set)
         for version in (*view.versions, *view.removed):
             identifier = stable_version_id(version, labels_of(version))
-            first_mark = timeline.first_mark_with(version.dot, version.lamport)
-            self._first_marks[identifier] = min(first_mark, self._first_marks.get(identifier, first_mark))
+            arrival = timeline.arrival_of(version.dot, version.lamport)
+            self._arrivals[identifier] = min(arrival, self._arrivals.get(identifier, arrival))
             self._ids_by_time[version.mtime_ns].add(identifier)
 
     def after_days(self, item: HistoryItem, days: int) -> int:
         """Return the Unix time at which one of the path's versions or delete markers has existed for some days."""
         if isinstance(item, Marker):
-            first_mark, is_upload_time = self._timeline.first_mark_with(item.dot, item.lamport), True
+            arrival, is_upload_time = self._timeline.arrival_of(item.dot, item.lamport), True
         else:
             labels = labels_of(item)
-            first_mark = self._first_marks[stable_version_id(item, labels)]
+            arrival = self._arrivals[stable_version_id(item, labels)]
             # No two uploads have the same time, so another version with this time shows that one was restored.
             is_upload_time = bool(labels.md5) and len(self._ids_by_time[item.mtime_ns]) == 1
-        return self._timeline.after_days(days, first_mark, item.mtime_ns // 10**9, is_upload_time=is_upload_time)
+        return self._timeline.after_days(days, arrival, item.mtime_ns // 10**9, is_upload_time=is_upload_time)
 
 
 def _is_in_chain(writer: bytes, sequence: int) -> bool:

@@ -5,6 +5,7 @@ See "Lifecycle configuration elements" and "Expiring objects" in the user guide 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterator, Sequence
 from operator import attrgetter
 from typing import Final
@@ -21,7 +22,7 @@ from capsa.core.catalog.view import PathView
 from capsa.core.files.exact_names import name_of_path
 from capsa.core.files.names import SEPARATOR, is_under
 from capsa.core.files.pages import Kind
-from capsa.core.lifecycle.ages import Ages, Timeline, next_midnight
+from capsa.core.lifecycle.ages import Ages, Arrival, Timeline, next_midnight
 from capsa.core.uploads import Upload
 
 NEVER: Final = 2**63 - 1
@@ -64,8 +65,8 @@ class Lifecycle:
         if not (rules := [rule for rule in self._rules if rule.upload_days and rule.filter.matches(key)]):
             return None
         rule, timeline = min(rules, key=attrgetter("upload_days")), self.timeline
-        first_mark = timeline.first_mark_with(note.dot, note.lamport) if note else timeline.unmarked
-        return Deadline(timeline.after_days(rule.upload_days, first_mark, upload.begun, is_upload_time=True), rule)
+        arrival = timeline.arrival_of(note.dot, note.lamport) if note else Arrival(timeline.unmarked, math.inf)
+        return Deadline(timeline.after_days(rule.upload_days, arrival, upload.begun, is_upload_time=True), rule)
 
     def next_change(self, view: PathView) -> int:
         """Return the Unix time at which the rules next change a path, unless something else does; else `NEVER`."""

@@ -1,7 +1,8 @@
 """The notes from which the ages of catalog entries follow (`capsa.core.lifecycle.ages`).
 
 While any bucket has lifecycle rules, the catalog gets one *day mark* a day, which records how far each computer's
-catalog had got by then. Two rarer marks record what a day mark could miss: a merged catalog, and the end of all rules.
+catalog had got by then. Rarer marks record what a day mark could miss: a merged catalog, the first rule, and the end of
+all rules.
 """
 
 from __future__ import annotations
@@ -73,6 +74,22 @@ class MergeMark(Struct, frozen=True, array_like=True):
         return cls(writer_of(head.device), head.sequence, is_fork)
 
 
+class StartMark(Struct, frozen=True, array_like=True):
+    """A record that a lifecycle rule was set while no bucket had one. Later releases may append fields.
+
+    It has no time, so any computer can write it, whatever its clock shows.
+    """
+
+    kind: ClassVar[bytes] = b"lbeg"
+    path: ClassVar[str] = f"{_FOLDER}pauses"
+    lamport: Count
+    """The highest Lamport time in the catalog. An entry with a higher one was written while the rule applied."""
+
+    @classmethod
+    def of(cls, heads: Sequence[Head]) -> StartMark:
+        return cls(max((head.lamport for head in heads), default=0))
+
+
 class PauseMark(Struct, frozen=True, array_like=True):
     """A record that the last lifecycle rule was removed, which stops the day marks. Later releases may add fields."""
 
@@ -80,9 +97,9 @@ class PauseMark(Struct, frozen=True, array_like=True):
     path: ClassVar[str] = f"{_FOLDER}pauses"
 
 
-type Mark = DayMark | MergeMark | PauseMark
+type Mark = DayMark | MergeMark | StartMark | PauseMark
 
-_KINDS: Final[dict[bytes, type[Mark]]] = {one.kind: one for one in (DayMark, MergeMark, PauseMark)}
+_KINDS: Final[dict[bytes, type[Mark]]] = {one.kind: one for one in (DayMark, MergeMark, StartMark, PauseMark)}
 
 
 def read_marks(notes: Iterable[Note]) -> list[Mark]:
