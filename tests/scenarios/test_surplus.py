@@ -17,6 +17,7 @@ from capsa.core.members.features import Role
 from capsa.core.messages import Have, HaveWhole, Held, HeldWhole
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.copies.audit import Auditor
+from capsa.node.copies.census import Census
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.shared_repair import SharedRepair
 from capsa.node.copies.surplus import SurplusRemoval
@@ -246,6 +247,29 @@ def test_surplus_copies_go_for_good_and_an_idle_cluster_then_examines_no_block(
         await check_all_is_well(cluster)
 
     in_cluster(story, hosts=3 + is_inherited, repairs_soon=is_inherited)
+
+
+@pytest.mark.full
+def test_a_copy_that_has_moved_does_not_seem_missing_in_the_middle_of_a_poll(in_cluster, gate, monkeypatch):
+    """A poll learns that a surplus copy is gone before it learns that the writer counts on another one instead."""
+    seen = []
+
+    async def collect_reports(census, *arguments, collect=Census._collect_reports):
+        seen.append(census.faults())
+        await collect(census, *arguments)
+
+    async def story(cluster, servers):
+        await check_often(servers)
+        await make_surplus(cluster)
+        await check_all_is_well(cluster)
+        gate.is_open = True
+        await asyncio.sleep(6 * LOOK_SECONDS)
+        assert copies(cluster) == {2}
+        monkeypatch.setattr(Census, "_collect_reports", collect_reports)
+        await check_all_is_well(cluster)
+        assert seen and not any(seen)
+
+    in_cluster(story)
 
 
 @pytest.mark.full

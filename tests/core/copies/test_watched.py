@@ -48,3 +48,14 @@ def test_only_the_home_corrects_what_is_known_and_only_of_silent_nodes(sender, s
 def test_the_wanted_copies_do_not_depend_on_whether_the_writer_answers(home, kept, expected):
     claim = WatchedPart(HOME, **kept).range_of(b"a", 0, 1, 1)
     assert count_other(claim, {HOLDER: 1}, {HOME: home, HOLDER: HolderStatus.PRESENT}, home=HOME) == expected
+
+
+@pytest.mark.parametrize(
+    ("node", "is_home_online", "meanwhile"), [(HOLDER, True, 0b111), (HOLDER, False, 0b110), (HOME, True, 0b110)]
+)
+def test_a_block_that_may_have_moved_counts_only_until_all_nodes_were_asked(node, is_home_online, meanwhile):
+    part = WatchedPart(HOME, held={node: 0b011})
+    part.note_answer(node, 0b110, is_home_online=is_home_online)
+    assert part.held == {node: meanwhile}
+    part.end_moves()
+    assert part.held == {node: 0b110}

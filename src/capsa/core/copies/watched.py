@@ -36,6 +36,8 @@ class WatchedPart(Struct):
     """Whether the known holders include those that confirmed storage to the computer which uploaded the blocks."""
     receipts: dict[NodeId, int] = field(default_factory=dict)
     """For each node, a bit mask of the blocks whose storage it has confirmed, as last reported by their uploader."""
+    moved: dict[NodeId, int] = field(default_factory=dict)
+    """For each node, the blocks in `held` that it no longer has, and whose new holders may not be known yet."""
 
     @classmethod
     def at_home(cls, home: NodeId, claims: Sequence[ClaimRange], receipts: Mapping[NodeId, int]) -> Self:
@@ -48,6 +50,22 @@ class WatchedPart(Struct):
         return cls(
             home, held=dict(receipts), offloaded=offloaded, without_local_copy=without_local_copy, has_receipts=True
         )
+
+    def note_answer(self, node: NodeId, held: int, *, is_home_online: bool) -> None:
+        """Record which blocks a node has now. Those that it has given up still count until `end_moves`.
+
+        A copy that moves appears on its new holder, disappears from its old one, and changes the uploader's receipts.
+        These three are asked one after the other, and the copy must not seem to be missing in between.
+        """
+        may_have_moved = is_home_online and node != self.home
+        self.moved[node] = self.held.get(node, 0) & ~held if may_have_moved else 0
+        self.held[node] = held | self.moved[node]
+
+    def end_moves(self) -> None:
+        """Stop counting the blocks that nodes have given up. All holders and the uploader must have been asked."""
+        for node in self.moved.keys() & self.held.keys():
+            self.held[node] &= ~self.moved[node]
+        self.moved.clear()
 
     def report(self, nodes: Sequence[bytes]) -> PartReport:
         """Return a report, for another of the owner's computers, of which blocks the given nodes store."""

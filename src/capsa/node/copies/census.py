@@ -283,13 +283,18 @@ class Census(Component):
         return poll
 
     async def _recount(self, digest: bytes, nodes: Sequence[NodeId]) -> None:
-        """Ask nodes which blocks of a claim part they have now, and take note of the part's new releases."""
+        """Ask nodes which blocks of a claim part they have now, and take note of its new receipts and releases."""
         with suppress_and_log(CapsaError, reason="The result of the last poll stands."):
-            for node in nodes:
-                held = await self._find(node, digest)
-                if (part := self._parts.get(digest)) is not None:
-                    part.held[node] = held
-                    part.sums.pop(node, None)
+            answers = {node: await self._find(node, digest) for node in nodes}
+            if (part := self._parts.get(digest)) is None:
+                return
+            for node, held in answers.items():
+                part.note_answer(node, held, is_home_online=True)
+                part.sums.pop(node, None)
+            try:
+                await self._ask_for_reports(part.home, [digest], self._absent())
+            finally:
+                part.end_moves()
             if digest in self._parts:
                 await self._refresh_claims(digest)
 
@@ -541,6 +546,7 @@ class Census(Component):
                 await self._ask(node, set(), set())
             due = here if everything or met or has_changed else changed | faulty
             await self._collect_reports(sorted(due), heard, absent)
+            self._end_moves()
             await self._learn_releases(changed & {fault.part for fault in self.faults()}, sorted(heard))
             self.heard = {node: heads.get(node) for node in heard}
             self._heads, self._tried, self._looked_at = heads, there, loop_time()
@@ -549,7 +555,12 @@ class Census(Component):
             self._asked_all_at = began if everything else self._asked_all_at
             self._rest_until = loop_time() + min(pause_after_count(loop_time() - began), self._timing.confirm_returned)
         finally:
+            self._end_moves()
             self._idle.set()
+
+    def _end_moves(self) -> None:
+        for part in self._parts.values():
+            part.end_moves()
 
     async def _list(self, node: NodeId) -> set[bytes]:
         """Return the digests of the owner's claim parts on a node, and store any new parts of the other computers."""
@@ -613,7 +624,7 @@ class Census(Component):
 
         `listed` contains the claim parts that the node has. Only those that are new or in `due` are queried.
         """
-        changed, asked = set[bytes](), list[bytes]()
+        changed, asked, online = set[bytes](), list[bytes](), self._online_nodes()
         for digest, part in self._parts.items():
             if digest not in listed:
                 part.sums.pop(node, None)
@@ -625,7 +636,8 @@ class Census(Component):
             for digest, added in zip(some, await self._sums(node, some), strict=True):
                 part = self._parts[digest]
                 if part.sums.get(node) != added:
-                    part.held[node], part.sums[node] = await self._find(node, digest), added
+                    part.note_answer(node, await self._find(node, digest), is_home_online=part.home in online)
+                    part.sums[node] = added
                     changed.add(digest)
         return changed
 
@@ -670,7 +682,7 @@ class Census(Component):
                     raise ProtocolError("A node sent an unexpected answer when asked for the holders of claims.")
                 self.empty_catalogs[node] = reply.empty_catalog
                 for digest, report in zip(some, reply.reports, strict=True):
-                    if report is not None:
+                    if report is not None and digest in self._parts:
                         self._parts[digest].learn(report, nodes, sender=node, silent=silent)
                         reported.add(digest)
         return reported

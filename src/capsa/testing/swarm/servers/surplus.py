@@ -42,11 +42,6 @@ async def check_green(connection: CommandContext) -> None:
     if lacking := await wait_for_copies(connection, [], _WAIT_SECONDS):
         violated(Invariant.GREEN_IN_THE_END, f"`wait` waits for {lacking} files")
     assessment = await assess(connection, None)
-    summary = assessment.facts.summary
-    if assessment.health_status.safety is Safety.WORKING and summary.current is None:
-        # Copies have moved while the files were counted. Until the next count, even claims that no file needs matter.
-        await asyncio.sleep(_WAIT_SECONDS)
-        assessment = await assess(connection, None)
     if assessment.health_status.safety is not Safety.SAFE:
         violated(Invariant.GREEN_IN_THE_END, repr(assessment.health_status))
 
