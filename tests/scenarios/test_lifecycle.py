@@ -94,9 +94,7 @@ def test_an_upload_does_not_expire_early_if_the_clock_still_showed_the_time_of_t
 
 @pytest.mark.safety
 @pytest.mark.parametrize(("homes", "servers"), [("a b", "a"), ("a b c", "a b c")], ids=["laptop", "server"])
-def test_an_upload_right_after_the_first_rule_gets_its_days_although_both_came_from_a_clock_that_is_behind(
-    tmp_path, homes, servers
-):
+def test_an_upload_after_the_first_rule_does_not_expire_early_if_its_hosts_clock_is_behind(tmp_path, homes, servers):
     @run_in_store(tmp_path, homes, servers)
     async def _(store):
         store.set_day(-10, "b")

@@ -12,7 +12,7 @@ from capsa.core.catalog.notes import as_entries
 from capsa.core.catalog.removals import Marker, Tombstone
 from capsa.core.catalog.view import PathView
 from capsa.core.lifecycle.ages import Timeline
-from capsa.core.lifecycle.marks import DayMark
+from capsa.core.lifecycle.marks import DayMark, StartMark
 from tests.core.catalog.samples import LAPTOP, version
 
 DAY = 86400
@@ -35,7 +35,8 @@ def mark(day, sequence, *, is_confirmed=True):
 
 def timeline(today, first=0):
     """Return a mark for each midnight. The commit with the number N is made on day N, and its Lamport time is N."""
-    return Timeline([mark(day, day - 1) for day in range(max(first, 1), int(today) + 1)], [head(int(today))], at(today))
+    days = [mark(day, day - 1) for day in range(max(first, 1), int(today) + 1)]
+    return Timeline([StartMark.of([head(max(first, 1) - 1)]), *days], [head(int(today))], at(today))
 
 
 def uploaded(day, path=PATH, *, stamped=None, tags=(), replaceable=False, **fields):

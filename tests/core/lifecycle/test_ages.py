@@ -13,7 +13,7 @@ from capsa.core.catalog.removals import notes_in
 from capsa.core.encoding import encode
 from capsa.core.ids import NodeId
 from capsa.core.lifecycle.ages import Ages, Timeline
-from capsa.core.lifecycle.marks import DayMark, MergeMark, PauseMark, StartMark, read_marks, select_needed
+from capsa.core.lifecycle.marks import DayMark, MergeMark, StartMark, read_marks, select_needed
 from tests.core.catalog.samples import DESKTOP, LAPTOP
 from tests.core.lifecycle.samples import DAY, START, at, head, mark, removed, timeline, uploaded, view_of
 from tests.fuzz.targets.notes import vectors_of
@@ -53,11 +53,10 @@ def test_an_upload_just_after_midnight_by_a_clock_that_is_behind_gets_its_full_d
     [
         pytest.param([], 22, id="the host was off, and may have started with the time of its shutdown"),
         pytest.param([mark(2, 10)], 22, id="the clock fell back"),
-        pytest.param([PauseMark()], 14, id="no bucket had rules"),
-        pytest.param([PauseMark(), StartMark(10)], 14, id="the rule was set after the upload"),
-        pytest.param([PauseMark(), StartMark(9)], 22, id="the rule was set before the upload"),
-        pytest.param([PauseMark(), StartMark(9), StartMark(10)], 22, id="two hosts have set a first rule"),
-        pytest.param([PauseMark(), StartMark(9), PauseMark()], 14, id="the rule was removed before its first day"),
+        pytest.param([StartMark.of([head(10)])], 14, id="the first rule was set after the upload"),
+        pytest.param([StartMark.of([head(9)])], 22, id="the first rule was set before the upload"),
+        pytest.param([replace(StartMark.of([head(9)]), lamport=50)], 22, id="the uploader had missed many commits"),
+        pytest.param([StartMark(50, ())], 22, id="the uploader was unknown when the first rule was set"),
     ],
 )
 def test_after_days_without_a_mark_the_time_of_an_upload_counts_only_if_there_were_no_rules(between, day):
@@ -168,8 +167,7 @@ def test_the_marks_are_frozen():
     for name, kind, path, value in (
         ("mark", b"lday", ".capsa-days/00020001", mark(1, 7)),
         ("merge", b"lmrg", ".capsa-days/merges", MergeMark.of(head(7), is_fork=True)),
-        ("start", b"lbeg", ".capsa-days/pauses", StartMark.of([head(7)])),
-        ("pause", b"lend", ".capsa-days/pauses", PauseMark()),
+        ("start", b"lbeg", ".capsa-days/starts", StartMark.of([head(7)])),
     ):
         assert (encode(value).hex(), value.path, read(vectors[name], kind)) == (vectors[name], path, [value])
     assert not any(map(read, vectors["marks_must_fail"]))

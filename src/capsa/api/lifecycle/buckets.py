@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from capsa.api.lifecycle.marks import start_marks
+from capsa.api.lifecycle.marks import mark_start
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.top_folders import change_rules
 from capsa.core.access import Right
@@ -22,11 +22,10 @@ async def set_lifecycle(view: ObjectView, name: str, rules: tuple[LifecycleRule,
     view.guard.key.need(Right.DELETE)
     if rules:
         await _check_can_set_rules(view)
+        # The mark comes first, so that no pass can apply the rules without it.
+        await mark_start(view.sight.connection, view.sight.contents)
     # The rules never touch a backup, so a backup that was begun in the bucket must not keep them from being changed.
     await change_rules(view, name, lambda settings: replace(settings, lifecycle=rules), spares_backups=True)
-    if rules:
-        connection = view.sight.connection
-        await start_marks(connection, await connection.contents())
 
 
 async def _check_can_set_rules(view: ObjectView) -> None:

@@ -16,7 +16,7 @@ import msgspec
 from blake3 import blake3
 
 from capsa.api.home.connection import CommandContext
-from capsa.api.lifecycle.marks import mark_day, pause_marks
+from capsa.api.lifecycle.marks import mark_day
 from capsa.api.snapshots.notes import StateFiles
 from capsa.api.view.guard import BackedUpFolders, CatalogContext
 from capsa.client.catalog.current import CurrentContents
@@ -56,7 +56,6 @@ async def apply_rules(connection: CommandContext) -> float:
     """
     contents = await connection.contents()
     if not (buckets := await find_buckets_with_rules(contents)):
-        await pause_marks(connection, contents)
         return NEVER
     contents.check_whole("Nothing can expire now")
     # The time is read after the catalog, so that the day mark claims nothing that had not happened yet.

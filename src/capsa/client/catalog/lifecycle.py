@@ -36,7 +36,7 @@ async def read_timeline(contents: CurrentContents, now: float) -> Timeline:
 
 
 async def find_marks(contents: CatalogView) -> list[Mark]:
-    """Return the catalog's day marks, merge marks and pause marks, in the order in which they were written."""
+    """Return all marks of the catalog, in the order in which they were written."""
     cursor, notes = UnionCursor(contents.roots.values(), MARK_PATHS), list[Note]()
     while (found := await contents.drive(cursor.next_entries())) is not None:
         notes += notes_in(found[1])

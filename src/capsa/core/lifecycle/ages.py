@@ -7,7 +7,6 @@ the time of the local file, and the writer's clock may have been behind. So ages
 
 from __future__ import annotations
 
-import math
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable
@@ -26,7 +25,6 @@ from capsa.core.lifecycle.marks import (
     DayMark,
     Mark,
     MergeMark,
-    PauseMark,
     StartMark,
     sequences_of,
     writer_of,
@@ -51,8 +49,8 @@ class Arrival(NamedTuple):
 
     first_mark: int
     """The index of the first day mark that certainly includes the entry; `Timeline.unmarked` if none does."""
-    lamport: float
-    """The entry's Lamport time; infinite for an entry that is not committed yet."""
+    follows_rules: bool = True
+    """False if the entry certainly existed when a lifecycle rule was set while no bucket had one."""
 
 
 class Timeline:
@@ -64,8 +62,8 @@ class Timeline:
         self._marks: list[DayMark] = []
         self._begins = 0
         """The time before which no modification time is believed, even for the entries of the first mark."""
-        self._after_pause = {0: math.inf}
-        """For each day mark that follows a time without rules, by its index, the last Lamport time of that time."""
+        self._start = StartMark(-1, ())
+        """What the catalog had when the last time without lifecycle rules ended."""
         self._progress = defaultdict[bytes, list[tuple[int, int]]](list)
         """For each device, its sequence number in each mark that names it, with the index of the day mark."""
         self._after_fork: dict[bytes, int] = {}
@@ -84,10 +82,8 @@ class Timeline:
                 self._note_progress(mark.writer, mark.sequence)
                 if mark.is_fork:
                     self._after_fork[mark.writer] = self.unmarked
-            case StartMark() if self.is_paused:
-                self._after_pause[self.unmarked] = mark.lamport
-            case PauseMark():
-                self._after_pause[self.unmarked] = math.inf
+            case StartMark():
+                self._start = mark
 
     def _add_day(self, mark: DayMark) -> None:
         """Append a mark, unless its time shows that the clock was wrong. Leaving one out only makes entries younger."""
@@ -96,7 +92,7 @@ class Timeline:
             return
         if last and mark.time - last.time > STEP_SECONDS_MAX and not (last.is_confirmed and mark.is_confirmed):
             # So long a step is more likely the correction of a clock that was behind than real time.
-            for earlier in (self._marks, self._after_pause, self._progress, self._after_fork):
+            for earlier in (self._marks, self._progress, self._after_fork):
                 earlier.clear()
             self._begins = _last_midnight(mark.time)
         for writer, sequence in mark.sequences:
@@ -114,18 +110,8 @@ class Timeline:
         return len(self._marks)
 
     @property
-    def is_paused(self) -> bool:
-        """Whether the marks say that no bucket has lifecycle rules."""
-        return self._after_pause.get(self.unmarked) == math.inf
-
-    @property
-    def lacks_first_mark(self) -> bool:
-        """Whether the catalog has no day mark yet, or has got none since a time without lifecycle rules."""
-        return self.unmarked in self._after_pause
-
-    @property
     def lacks_todays_mark(self) -> bool:
-        return self.lacks_first_mark or self._marks[-1].time < _last_midnight(self.now)
+        return not self._marks or self._marks[-1].time < _last_midnight(self.now)
 
     def proven_time(self) -> int:
         """Return the time that has passed for a computer whose clock nobody confirms.
@@ -141,11 +127,21 @@ class Timeline:
         return min([next_midnight(self.now), *(time for time in pending if time > self.now)])
 
     def arrival_of(self, dot: Dot, lamport: int) -> Arrival:
-        return Arrival(self._first_mark_with(dot, lamport), lamport)
-
-    def _first_mark_with(self, dot: Dot, lamport: int) -> int:
+        """Return when the entry with this dot and Lamport time has reached the catalog."""
         in_chains = (writer for writer in self._chains if _is_in_chain(writer, dot.sequence))
         writer = next(in_chains, writer_of(dot.device))
+        follows_rules = not self._precedes_rules(writer, dot, lamport)
+        return Arrival(self._first_mark_with(writer, dot, lamport), follows_rules)
+
+    def _precedes_rules(self, writer: bytes, dot: Dot, lamport: int) -> bool:
+        if lamport > self._start.lamport or writer in self._after_fork:
+            return False
+        if (sequence := dict(self._start.sequences).get(writer)) is not None:
+            return dot.sequence <= sequence
+        # A device that no head and no mark names was merged into another before the marks began.
+        return writer not in self._current and writer not in self._progress
+
+    def _first_mark_with(self, writer: bytes, dot: Dot, lamport: int) -> int:
         progress = self._progress.get(writer, [])
         if (place := bisect_left(progress, (dot.sequence, 0))) < len(progress):
             # Both branches of a fork use the same sequence numbers, and the earlier marks have seen only one of them.
@@ -171,7 +167,7 @@ class Timeline:
             start = next_midnight(stamped)
         elif not (is_upload_time and earliest <= stamped <= latest):
             start = next_midnight(latest)
-        elif arrival.lamport <= self._after_pause.get(first_mark, -1):
+        elif not arrival.follows_rules:
             # As in S3, a new rule applies to the existing objects by the times that their listing shows.
             start = next_midnight(stamped)
         else:

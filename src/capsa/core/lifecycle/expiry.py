@@ -5,7 +5,6 @@ See "Lifecycle configuration elements" and "Expiring objects" in the user guide 
 
 from __future__ import annotations
 
-import math
 from collections.abc import Collection, Iterator, Sequence
 from operator import attrgetter
 from typing import Final
@@ -65,7 +64,7 @@ class Lifecycle:
         if not (rules := [rule for rule in self._rules if rule.upload_days and rule.filter.matches(key)]):
             return None
         rule, timeline = min(rules, key=attrgetter("upload_days")), self.timeline
-        arrival = timeline.arrival_of(note.dot, note.lamport) if note else Arrival(timeline.unmarked, math.inf)
+        arrival = timeline.arrival_of(note.dot, note.lamport) if note else Arrival(timeline.unmarked)
         return Deadline(timeline.after_days(rule.upload_days, arrival, upload.begun, is_upload_time=True), rule)
 
     def next_change(self, view: PathView) -> int:

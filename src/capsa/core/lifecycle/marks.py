@@ -1,8 +1,7 @@
 """The notes from which the ages of catalog entries follow (`capsa.core.lifecycle.ages`).
 
 While any bucket has lifecycle rules, the catalog gets one *day mark* a day, which records how far each computer's
-catalog had got by then. Rarer marks record what a day mark could miss: a merged catalog, the first rule, and the end of
-all rules.
+catalog had got by then. Two rarer marks record what a day mark cannot: a merged catalog, and what preceded the rules.
 """
 
 from __future__ import annotations
@@ -28,6 +27,8 @@ _WRITERS_MAX: Final = 256
 _NOTE_SIZE_MAX: Final = 8192
 
 type _Writer = Annotated[bytes, Meta(min_length=_WRITER_SIZE, max_length=_WRITER_SIZE)]
+type _Sequences = Annotated[tuple[tuple[_Writer, Count], ...], Meta(max_length=_WRITERS_MAX)]
+"""The first bytes of each device's id, with the sequence number of its newest head."""
 
 
 class DayMark(Struct, frozen=True, array_like=True):
@@ -40,14 +41,12 @@ class DayMark(Struct, frozen=True, array_like=True):
     """Whether other computers agreed on the time."""
     lamport: Count
     """The highest Lamport time in the catalog."""
-    sequences: Annotated[tuple[tuple[_Writer, Count], ...], Meta(max_length=_WRITERS_MAX)]
-    """The first bytes of each device's id, with the sequence number of its newest head."""
+    sequences: _Sequences
 
     @classmethod
     def of(cls, heads: Sequence[Head], time: int, *, is_confirmed: bool) -> DayMark:
         """Describe a catalog by its heads, which must have been read before the time."""
-        sequences = sorted(sequences_of(heads).items())[:_WRITERS_MAX]
-        return cls(time, is_confirmed, max((head.lamport for head in heads), default=0), tuple(sequences))
+        return cls(time, is_confirmed, *_progress_of(heads))
 
     @property
     def path(self) -> str:
@@ -75,31 +74,26 @@ class MergeMark(Struct, frozen=True, array_like=True):
 
 
 class StartMark(Struct, frozen=True, array_like=True):
-    """A record that a lifecycle rule was set while no bucket had one. Later releases may append fields.
+    """A record of the entries that the catalog had when a lifecycle rule was set while no bucket had one.
 
-    It has no time, so any computer can write it, whatever its clock shows.
+    It has no time, so any computer can write it, whatever its clock shows. Later releases may append fields.
     """
 
     kind: ClassVar[bytes] = b"lbeg"
-    path: ClassVar[str] = f"{_FOLDER}pauses"
+    path: ClassVar[str] = f"{_FOLDER}starts"
     lamport: Count
-    """The highest Lamport time in the catalog. An entry with a higher one was written while the rule applied."""
+    """The highest Lamport time in the catalog."""
+    sequences: _Sequences
 
     @classmethod
     def of(cls, heads: Sequence[Head]) -> StartMark:
-        return cls(max((head.lamport for head in heads), default=0))
+        """Describe a catalog by its heads."""
+        return cls(*_progress_of(heads))
 
 
-class PauseMark(Struct, frozen=True, array_like=True):
-    """A record that the last lifecycle rule was removed, which stops the day marks. Later releases may add fields."""
+type Mark = DayMark | MergeMark | StartMark
 
-    kind: ClassVar[bytes] = b"lend"
-    path: ClassVar[str] = f"{_FOLDER}pauses"
-
-
-type Mark = DayMark | MergeMark | StartMark | PauseMark
-
-_KINDS: Final[dict[bytes, type[Mark]]] = {one.kind: one for one in (DayMark, MergeMark, StartMark, PauseMark)}
+_KINDS: Final[dict[bytes, type[Mark]]] = {one.kind: one for one in (DayMark, MergeMark, StartMark)}
 
 
 def read_marks(notes: Iterable[Note]) -> list[Mark]:
@@ -121,7 +115,7 @@ def select_needed(merges: Iterable[MergeMark], written: Sequence[Mark]) -> list[
     One merge of a device is enough between two day marks. Otherwise each commit would add a mark while a wrong clock
     makes an active device seem inactive.
     """
-    if not any(isinstance(mark, DayMark) for mark in written):
+    if not written:
         return []
     recent = takewhile(lambda mark: not isinstance(mark, DayMark), reversed(written))
     known = {(mark.writer, mark.is_fork) for mark in recent if isinstance(mark, MergeMark)}
@@ -137,3 +131,9 @@ def sequences_of(heads: Iterable[Head]) -> dict[bytes, int]:
     """Return the highest sequence number of each device that has entries, by the name that it has in marks."""
     # The empty heads that close a forked history have the highest possible numbers.
     return dict(sorted((writer_of(head.device), head.sequence) for head in heads if head.entries))
+
+
+def _progress_of(heads: Sequence[Head]) -> tuple[int, _Sequences]:
+    """Return the highest Lamport time of some heads, and the sequence numbers of their devices."""
+    lamport = max((head.lamport for head in heads), default=0)
+    return lamport, tuple(sorted(sequences_of(heads).items())[:_WRITERS_MAX])
