@@ -52,8 +52,9 @@ class WatchedPart(Struct):
         )
 
     def note_answer(self, node: NodeId, held: int, *, is_home_online: bool) -> None:
-        """Record which blocks a node has now. Those that it has given up still count until `end_moves`.
+        """Record which blocks a node has now.
 
+        While the uploader is online, the blocks that another node has given up still count until `end_moves`.
         A copy that moves appears on its new holder, disappears from its old one, and changes the uploader's receipts.
         These three are asked one after the other, and the copy must not seem to be missing in between.
         """

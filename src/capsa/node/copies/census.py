@@ -284,17 +284,21 @@ class Census(Component):
 
     async def _recount(self, digest: bytes, nodes: Sequence[NodeId]) -> None:
         """Ask nodes which blocks of a claim part they have now, and take note of its new receipts and releases."""
-        with suppress_and_log(CapsaError, reason="The result of the last poll stands."):
-            answers = {node: await self._find(node, digest) for node in nodes}
-            if (part := self._parts.get(digest)) is None:
-                return
-            for node, held in answers.items():
-                part.note_answer(node, held, is_home_online=True)
+        if (part := self._parts.get(digest)) is None:
+            return
+
+        async def ask(node: NodeId) -> None:
+            with suppress_and_log(CapsaError, reason="The node's answer to the last poll stands."):
+                part.note_answer(node, await self._find(node, digest), is_home_online=True)
                 part.sums.pop(node, None)
-            try:
-                await self._ask_for_reports(part.home, [digest], self._absent())
-            finally:
-                part.end_moves()
+            if node == part.home and digest in self._parts:
+                await self._ask_for_reports(node, [digest], self._absent())
+
+        try:
+            await concurrently(map(ask, nodes))
+        finally:
+            part.end_moves()
+        with suppress_and_log(CapsaError, reason="The next poll takes note of the releases."):
             if digest in self._parts:
                 await self._refresh_claims(digest)
 
@@ -526,25 +530,23 @@ class Census(Component):
             met, self._met = self._met, set()
             absent = self._absent()
             # When a node goes offline or returns, copies that were surplus may count, so all claim parts are queried.
-            has_changed = absent != self._missed
-            everything = began >= self._asked_all_at + self._timing.confirm
+            has_changed = bool(met) or absent != self._missed
+            everything = has_changed or began >= self._asked_all_at + self._timing.confirm
             lists: dict[NodeId, set[bytes]] = {}
             for node in sorted(there):
                 async with _tolerating_failure(node):
                     lists[node] = await self._list(node)
             here = await self._watch_parts()
             faulty = {fault.part for fault in self.faults()} | self.in_too_few_zones()
-            changed = await self._ask(self._config.node, here, here if everything or has_changed else faulty)
+            changed = await self._ask(self._config.node, here, here if everything else faulty)
             heard = set[NodeId]()
             for node, listed in lists.items():
                 async with _tolerating_failure(node):
-                    changed |= await self._ask(
-                        node, listed, listed if everything or has_changed or node in met else faulty
-                    )
+                    changed |= await self._ask(node, listed, listed if everything else faulty)
                     heard.add(node)
             for node in there - heard:
                 await self._ask(node, set(), set())
-            due = here if everything or met or has_changed else changed | faulty
+            due = here if everything else changed | faulty
             await self._collect_reports(sorted(due), heard, absent)
             self._end_moves()
             await self._learn_releases(changed & {fault.part for fault in self.faults()}, sorted(heard))
