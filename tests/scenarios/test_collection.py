@@ -103,6 +103,28 @@ def test_a_node_alone_counts_a_bins_days_itself_and_ends_no_retention_on_one_rea
 
 
 @pytest.mark.safety
+@pytest.mark.parametrize(("first", "then"), [(YEAR, 0), (0, -YEAR)], ids=["corrected", "fallen behind"])
+def test_blocks_stay_in_the_bin_for_one_period_after_the_clock_is_put_back(first, then):
+    async def main(world):
+        net = ShortBinNetwork(world, ["ann"], copies=0)
+        net.clock("ann", first)
+        net.grid.start()
+        released = net.new_blocks()
+        await net.release(await net.keep(released))
+        await asyncio.sleep(2 * ROUND)
+        assert await net.bins("ann") == 3
+        net.clock("ann", then)
+        await asyncio.sleep(2 * ROUND)
+        net.clock("ann", 0)
+        await asyncio.sleep(BIN - 2 * ROUND)
+        assert await net.copies(released) == 3
+        await asyncio.sleep(BIN)
+        assert await net.copies(released) == 0
+
+    simulate(main, 1)
+
+
+@pytest.mark.safety
 def test_a_node_alone_frees_retained_data_once_two_daily_collections_have_seen_the_date_pass():
     async def main(world):
         net = ShortBinNetwork(world, ["ann"], copies=0)

@@ -272,6 +272,11 @@ class Index(Queries):
                 self._blocks.end_pending(rows)
         return rows[-1][0] if len(rows) == limit else None
 
+    def redate_bin(self, after: float, since: int) -> None:
+        """Give the blocks that went to the bin after a Unix time the Unix time `since` instead."""
+        with self._transaction():
+            self._blocks.redate_bin(after, since)
+
     def mark_unreadable(self, segment: int) -> None:
         """Mark a segment file as unreadable, and its blocks as damaged until they are put again or the file is back.
 

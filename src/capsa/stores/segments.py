@@ -425,6 +425,14 @@ class SegmentStore:
                 settle = partial(self._writing_index.settle_pending, first, _DROPPED_MAX)
                 first = await self._workers.run(Lane.DISK, self._update_index, settle)
 
+    async def redate_bin(self, after: float, now: float) -> None:
+        """Let the bin's period begin at `now` for the blocks that are recorded to have gone there after a Unix time.
+
+        This is only recorded in the index, so a rebuilt index has the original times again.
+        """
+        redate = partial(self._writing_index.redate_bin, after, int(now))
+        await self._workers.run(Lane.DISK, self._update_index, redate)
+
     async def end_claims(self, owner: OwnerId) -> None:
         """Treat all claims of an owner as released, without a signed release, until `revive_claims` is called.
 
@@ -634,6 +642,10 @@ class SegmentStore:
 
     async def binned(self, before: float, *, retained: bool = True, limit: int = COLLECTED_MAX) -> list[BlockId]:
         return await self._read(self._reading.index.binned, before, retained=retained, limit=limit)
+
+    async def has_binned_after(self, time: float) -> bool:
+        """Whether any block is recorded to have gone to the bin after a Unix time."""
+        return await self._read(self._reading.index.has_binned_after, time)
 
     async def removed_by(
         self, owner: OwnerId, now: float, *, binned_before: float | None, retention_time: float

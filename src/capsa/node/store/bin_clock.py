@@ -18,6 +18,8 @@ _UNCONFIRMED: Final = "unconfirmed binning"
 _UNCONFIRMED_SIZE_MAX: Final = 4096
 _CLOCK_HISTORY: Final = "clock history"
 _CLOCK_HISTORY_SIZE_MAX: Final = 256
+_FUTURE_SECONDS: Final = 2 * 86400
+"""How far ahead a time in the bin must be to be corrected. `ClockHistory` has noticed any clock that fell so far."""
 
 
 class BinClock(Component):
@@ -71,6 +73,16 @@ class BinClock(Component):
         """Record that blocks are about to enter the bin at a Unix time that no other owner has confirmed."""
         await self.count_running_time()
         await self._save_unconfirmed((await self._load_unconfirmed()).binning(now, self._timing.bin))
+
+    async def correct_future_times(self) -> None:
+        """Start the bin's period now for blocks that went there while the clock was ahead, instead of at that date.
+
+        The clock may also be behind now, so the new times count as unconfirmed.
+        """
+        now, segments = self._clock.now(), self._storage.segments
+        if await segments.has_binned_after(future := now + _FUTURE_SECONDS):
+            await self.note_unconfirmed_binning(now)
+            await segments.redate_bin(future, now)
 
     async def count_running_time(self) -> None:
         """Advance the expiry timers of blocks that entered the bin while no other node had confirmed the wall clock.

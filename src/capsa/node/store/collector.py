@@ -133,6 +133,7 @@ class Collector(Component):
                 await self._segments.settle_pending()
                 await self._process_in_batches(self._collectable, self._bin, self._clocks.allowance)
                 if discarding:
+                    await self.bin_clock.correct_future_times()
                     await self._thin_old_heads()
                     await self._drop_spent_parts()
                     await self._members.chain.shorten_marks(self._members.gossip.heads())

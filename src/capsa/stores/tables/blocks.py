@@ -223,6 +223,10 @@ class BlockRows:
                 self._totals.binned_size_bytes += length
             self._candidates.affected(numbers)
 
+    def redate_bin(self, after: float, since: int) -> None:
+        """Give the blocks that went to the bin after a Unix time the Unix time `since` instead."""
+        self._db.execute("UPDATE bin SET since = ? WHERE since > ?", (since, after))
+
     def keep(self, numbers: array[int]) -> array[int]:
         """Take blocks out of the bin because they were just claimed or uploaded again; return those that were in it.
 

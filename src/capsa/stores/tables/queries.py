@@ -304,6 +304,10 @@ class Queries:
         rows = self._db.execute(sql, {"before": before, "retained": retained, "limit": limit})
         return sorted(BlockId(row[0]) for row in rows)
 
+    def has_binned_after(self, time: float) -> bool:
+        """Whether any block is recorded to have gone to the bin after a Unix time."""
+        return bool(self._db.execute("SELECT 1 FROM bin WHERE since > ? LIMIT 1", (time,)).fetchall())
+
     def removed_by(
         self, owner: OwnerId, now: float, *, binned_before: float | None, retention_time: float, limit: int
     ) -> list[BlockId]:
