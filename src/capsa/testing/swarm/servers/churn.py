@@ -141,10 +141,6 @@ class ChurnTrial:
             return (await request(view),)
 
         if not isinstance(outcome := await self._programs.ask(home := home or self._any_host(), answer), tuple):
-            import traceback
-
-            traceback.print_stack(limit=4)
-            traceback.print_exception(outcome)
             violated(Invariant.CAN_PUT, f"{home} does not serve a program: {outcome!r}")
         return outcome[0]
 
