@@ -49,6 +49,17 @@ def test_a_target_that_refuses_all_its_files_is_not_taken_for_damaged(tell):
         assert (await ann.lines())[0].has_data
 
 
+def test_a_command_reads_from_a_target_that_had_failed_for_the_command_before(tell):
+    @tell
+    async def story(ann):
+        await ann.recover("next", ann.usb)
+        fail(ann.usb, "")
+        with pytest.raises(CapsaError):
+            await work(ann, Task.UPDATE, at="next")
+        ann.usb.choose_fault = lambda method, name: None
+        assert await ann.at("next", take_inventory) == ann.now
+
+
 def test_an_update_does_not_skip_a_state_that_times_out(tell):
     @tell
     async def story(ann):

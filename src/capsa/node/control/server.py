@@ -181,6 +181,7 @@ class CommandHandlers(Component):
         if session not in self._greeted:
             self._shutdown.check()
             self._greeted.add(session)
+            self._targets.opened()
         if message.large:
             session.channel.agree(large=True)
         roster = self._peers.members.roster

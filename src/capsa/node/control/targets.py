@@ -80,6 +80,10 @@ class TargetHandlers(Component):
         """Record that a command changes data, so that the targets' cached listings expire when it ends."""
         self._writers.add(session)
 
+    def opened(self) -> None:
+        """Note that a command has connected."""
+        self._keeper.expire_absences()
+
     def closed(self, session: Session) -> None:
         """End the tasks of a command that has ended: its user may want to unplug the disk."""
         if session in self._writers:

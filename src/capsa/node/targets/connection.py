@@ -309,6 +309,10 @@ class TargetConnection(Component):
         for one in self._open.values():
             one.is_stale = True
 
+    def expire_absence(self) -> None:
+        """Have the next read look for the target again, although it has just been absent or has failed."""
+        self._absent_until = -math.inf
+
     def expire_listings(self) -> None:
         """Have the next update list the target again, because a command has ended."""
         for one in self._open.values():
@@ -484,7 +488,7 @@ class TargetConnection(Component):
         """
         if not self.is_present:
             if loop_time() < self._absent_until:
-                raise absence_of(self.address.kind)
+                raise copy_error(self._locating_failure or absence_of(self.address.kind))
             earlier_failure = self._locating_failure
             async with self._one_reader_first(self._locating):
                 if not self.is_present:

@@ -157,6 +157,11 @@ class TargetKeeper(Component, TaskOwner):
         networks = {network.hex() for network in (self._config.network, *former)}
         return descriptor.owner == self._config.owner.hex() and descriptor.network in networks
 
+    def expire_absences(self) -> None:
+        """Make sure that a new command does not fail only because a target was absent for an earlier one."""
+        for connection in self._connections.values():
+            connection.expire_absence()
+
     def expire_listings(self) -> None:
         """Make sure that no later command relies on a listing that was made for an earlier one."""
         for connection in self._connections.values():
