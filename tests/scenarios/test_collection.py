@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 import pytest
+from msgspec.structs import replace
 
 from capsa.core.ids import BlockId, block_id
 from capsa.testing.world.inspection import holdings
@@ -103,23 +104,39 @@ def test_a_node_alone_counts_a_bins_days_itself_and_ends_no_retention_on_one_rea
 
 
 @pytest.mark.safety
-@pytest.mark.parametrize(("first", "then"), [(YEAR, 0), (0, -YEAR)], ids=["corrected", "fallen behind"])
-def test_blocks_stay_in_the_bin_for_one_period_after_the_clock_is_put_back(first, then):
+def test_a_server_whose_clock_was_ahead_keeps_what_it_has_binned_for_one_period_after_the_correction():
+    async def main(world):
+        net = await cluster_of_one_owner(world)
+        released = net.new_blocks()
+        claim = await net.keep(released)
+        net.clock("second", YEAR)
+        await net.release(claim)
+        await asyncio.sleep(2 * ROUND)
+        assert await net.bins("second") == 3
+        net.clock("second", 0)
+        await asyncio.sleep(BIN - ROUND)
+        assert await net.held("second", released) == 3
+        await asyncio.sleep(BIN)
+        assert await net.held("second", released) == 0
+
+    simulate(main, 1)
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("days", [(0, -100, -3, -2), (365, -100, 0, 1)], ids=str)
+def test_a_node_alone_keeps_its_bin_although_its_clock_falls_behind_and_is_put_forward_again(days):
     async def main(world):
         net = ShortBinNetwork(world, ["ann"], copies=0)
-        net.clock("ann", first)
+        net.grid.change("ann", timing=replace(net.grid.members["ann"].config.timing, bin=30.0 * DAY))
+        net.clock("ann", days[0] * DAY)
         net.grid.start()
         released = net.new_blocks()
         await net.release(await net.keep(released))
-        await asyncio.sleep(2 * ROUND)
+        for day in days:
+            net.clock("ann", day * DAY)
+            await asyncio.sleep(2 * ROUND)
         assert await net.bins("ann") == 3
-        net.clock("ann", then)
-        await asyncio.sleep(2 * ROUND)
-        net.clock("ann", 0)
-        await asyncio.sleep(BIN - 2 * ROUND)
-        assert await net.copies(released) == 3
-        await asyncio.sleep(BIN)
-        assert await net.copies(released) == 0
+        assert (await net.empty_bin("ann")).blocks == 3
 
     simulate(main, 1)
 

@@ -19,7 +19,7 @@ _UNCONFIRMED_SIZE_MAX: Final = 4096
 _CLOCK_HISTORY: Final = "clock history"
 _CLOCK_HISTORY_SIZE_MAX: Final = 256
 _FUTURE_SECONDS: Final = 2 * 86400
-"""How far ahead a time in the bin must be to be corrected. `ClockHistory` has noticed any clock that fell so far."""
+"""How far ahead a time in the bin must be to be corrected. A wrong time zone causes less, and is left alone."""
 
 
 class BinClock(Component):
@@ -77,10 +77,15 @@ class BinClock(Component):
     async def correct_future_times(self) -> None:
         """Start the bin's period now for blocks that went there while the clock was ahead, instead of at that date.
 
-        The clock may also be behind now, so the new times count as unconfirmed.
+        Other computers must confirm the clock, because one that is behind would make all blocks seem too old later. The
+        new times still count as unconfirmed, in case those computers are behind as well.
         """
         now, segments = self._clock.now(), self._storage.segments
-        if await segments.has_binned_after(future := now + _FUTURE_SECONDS):
+        if self._has_other_owners():
+            is_confirmed = self._clocks.allowance(now) is Allowance.ALL
+        else:
+            is_confirmed = self._clocks.is_confirmed_by_servers(now)
+        if is_confirmed and await segments.has_binned_after(future := now + _FUTURE_SECONDS):
             await self.note_unconfirmed_binning(now)
             await segments.redate_bin(future, now)
 
