@@ -41,6 +41,8 @@ _LOOK_AGAIN_SECONDS: Final = 2.0
 """How long a target's absence is cached, so that a restore does not search for it once per block."""
 _TRY_AGAIN_SECONDS: Final = 60.0
 """How long the failure of a target is cached, because a hanging network share takes long to time out."""
+_SLOW_FAILURE_SECONDS: Final = 6.0
+"""A failure that took this long stays cached for new commands too, because other readers would wait for it again."""
 _LISTING_SECONDS: Final = 120.0
 """How long a listing is reused. After a longer backup, a second one costs little, and shows that its objects stayed."""
 _log = logging.getLogger(__name__)
@@ -156,6 +158,7 @@ class TargetConnection(Component):
         self._listing = asyncio.Lock()
         self._unused = asyncio.Event()
         self._absent_until = -math.inf
+        self._was_slow_to_fail = False
         self._locating_failure: CapsaError | None = None
         self._prefixes: Sequence[str] | None = None
         """The target's subfolders whose block stores a read searches; None until the manifests have been listed."""
@@ -225,6 +228,7 @@ class TargetConnection(Component):
         """
         failure: CapsaError = absence_of(self.address.kind)
         found = None
+        began = loop_time()
         try:
             found = await self._read_descriptor(is_in_task=is_in_task)
             if not self.address.kind.may_be_absent and (found is None or found.id != self.id):
@@ -243,6 +247,7 @@ class TargetConnection(Component):
                     break
         is_quick = isinstance(failure, AbsentError) and not self.address.kind.uses_network
         self._absent_until = loop_time() + (_LOOK_AGAIN_SECONDS if is_quick else _TRY_AGAIN_SECONDS)
+        self._was_slow_to_fail = loop_time() - began >= _SLOW_FAILURE_SECONDS
         self._prefixes, self._reported_losses = None, set()
         was_present, self.is_present = self.is_present, found is not None and found.id == self.id
         if found is None or not self.is_present:
@@ -310,8 +315,9 @@ class TargetConnection(Component):
             one.is_stale = True
 
     def expire_absence(self) -> None:
-        """Have the next read look for the target again, although it has just been absent or has failed."""
-        self._absent_until = -math.inf
+        """Have the next read look for a target again that was just absent or has failed, unless that took long."""
+        if not self._was_slow_to_fail:
+            self._absent_until = -math.inf
 
     def expire_listings(self) -> None:
         """Have the next update list the target again, because a command has ended."""
