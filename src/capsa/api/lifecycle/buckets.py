@@ -10,6 +10,7 @@ from capsa.api.view.top_folders import change_rules
 from capsa.core.access import Right
 from capsa.core.catalog.lifecycle_rules import LifecycleRule
 from capsa.core.control.lifecycle import CheckExpiry
+from capsa.core.files.exact_names import path_of_name
 from capsa.errors import RefusedError
 
 
@@ -19,7 +20,7 @@ async def set_lifecycle(view: ObjectView, name: str, rules: tuple[LifecycleRule,
     Raises `RefusedError` if the rules could not be applied safely. Removing all rules is never refused.
     """
     await view.rules(name)
-    view.guard.key.need(Right.DELETE)
+    await view.guard.check_change(view.sight, path_of_name(name), Right.DELETE, as_folder=True, spares_backups=True)
     if rules:
         await _check_can_set_rules(view)
         # The mark comes first, so that no pass can apply the rules without it.

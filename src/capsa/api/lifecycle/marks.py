@@ -23,7 +23,8 @@ async def mark_day(connection: CommandContext, contents: CurrentContents, time: 
 
 async def mark_start(connection: CommandContext, contents: CurrentContents) -> None:
     """Record what the catalog has before a lifecycle rule is set, unless a bucket has rules already."""
-    if not await find_buckets_with_rules(contents):
+    # An unreadable part of the catalog may have rules.
+    if not contents.gaps and not await find_buckets_with_rules(contents):
         await _commit(connection, StartMark.of(contents.all_heads))
 
 
