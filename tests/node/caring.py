@@ -36,6 +36,9 @@ class SetClocks:
     async def find_lead(self) -> int:
         return 0
 
+    def is_confirmed_by_servers(self, now):
+        return False
+
     def has_other_servers(self) -> bool:
         return False
 
