@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
+from collections import Counter
 from contextlib import nullcontext
 from unittest.mock import patch
 
@@ -15,14 +17,16 @@ from capsa.api.lifecycle import passes
 from capsa.api.view.guard import BackedUpFolders
 from capsa.api.view.top_folders import make_top_folder
 from capsa.api.view.uploads import Uploads
+from capsa.client.catalog.lifecycle import find_marks
 from capsa.client.commit import forks
-from capsa.core.access import Right
+from capsa.core.access import DeniedError, Right
 from capsa.core.catalog.labels import FolderRules, Versioning
 from capsa.core.catalog.lifecycle_rules import LifecycleRule, ObjectFilter
 from capsa.core.lifecycle.expiry import Lifecycle
 from capsa.runtime import TaskGroup
+from capsa.testing.swarm.servers.programs import Programs
 from capsa.testing.world.inspection import copy_disk
-from tests.scenarios.bucket_store import DAY, TAGS, run_in_store
+from tests.scenarios.bucket_store import DAY, KEY, TAGS, run_in_store
 
 TWO_DAYS = LifecycleRule("two days", days=2)
 
@@ -104,6 +108,15 @@ def test_an_upload_after_the_first_rule_does_not_expire_early_if_its_hosts_clock
         await store.settle()
         assert await store.keys_on(0.6, 1, 2) == ["k"]
         assert await store.keys_on(3, 4) == []
+
+
+def test_a_key_for_a_subfolder_cannot_set_a_rule_and_leaves_no_mark_in_the_catalog(tmp_path):
+    @run_in_store(tmp_path, "a", servers="")
+    async def _(store):
+        store.programs = Programs(store, Counter(), dataclasses.replace(KEY, folder="b/logs"))
+        with pytest.raises(DeniedError):
+            await store.set_rules(TWO_DAYS)
+        assert await store.ask("a", lambda view: find_marks(view.sight.contents)) == []
 
 
 def test_a_rule_that_is_set_again_after_a_pause_applies_at_once_to_the_uploads_of_that_pause(tmp_path):
