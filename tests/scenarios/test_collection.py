@@ -104,7 +104,7 @@ def test_a_node_alone_counts_a_bins_days_itself_and_ends_no_retention_on_one_rea
 
 
 @pytest.mark.safety
-def test_a_server_whose_clock_was_ahead_keeps_what_it_has_binned_for_one_period_after_the_correction():
+def test_blocks_removed_while_a_servers_clock_was_ahead_are_deleted_one_bin_period_after_its_correction():
     async def main(world):
         net = await cluster_of_one_owner(world)
         released = net.new_blocks()

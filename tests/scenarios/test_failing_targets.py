@@ -49,7 +49,7 @@ def test_a_target_that_refuses_all_its_files_is_not_taken_for_damaged(tell):
         assert (await ann.lines())[0].has_data
 
 
-def test_a_command_reads_from_a_target_that_had_failed_for_the_command_before(tell):
+def test_the_next_command_can_read_from_a_target_as_soon_as_its_outage_has_ended(tell):
     @tell
     async def story(ann):
         await ann.recover("next", ann.usb)

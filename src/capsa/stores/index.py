@@ -273,7 +273,7 @@ class Index(Queries):
         return rows[-1][0] if len(rows) == limit else None
 
     def redate_bin(self, after: float, since: int) -> None:
-        """Give the blocks that went to the bin after a Unix time the Unix time `since` instead."""
+        """Replace each date of removal in the bin that is later than `after` by `since`. Both are Unix times."""
         with self._transaction():
             self._blocks.redate_bin(after, since)
 

@@ -426,7 +426,7 @@ class SegmentStore:
                 first = await self._workers.run(Lane.DISK, self._update_index, settle)
 
     async def redate_bin(self, after: float, now: float) -> None:
-        """Let the bin's period begin at `now` for the blocks that are recorded to have gone there after a Unix time.
+        """Replace each date of removal in the bin that is later than `after` by `now`. Both are Unix times.
 
         This is only recorded in the index, so a rebuilt index has the original times again.
         """
@@ -644,7 +644,7 @@ class SegmentStore:
         return await self._read(self._reading.index.binned, before, retained=retained, limit=limit)
 
     async def has_binned_after(self, time: float) -> bool:
-        """Whether any block is recorded to have gone to the bin after a Unix time."""
+        """Whether the bin has a block whose date of removal is later than the given Unix time."""
         return await self._read(self._reading.index.has_binned_after, time)
 
     async def removed_by(

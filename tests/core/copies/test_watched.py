@@ -53,7 +53,9 @@ def test_the_wanted_copies_do_not_depend_on_whether_the_writer_answers(home, kep
 @pytest.mark.parametrize(
     ("node", "is_home_online", "meanwhile"), [(HOLDER, True, 0b111), (HOLDER, False, 0b110), (HOME, True, 0b110)]
 )
-def test_a_block_that_may_have_moved_counts_only_until_all_nodes_were_asked(node, is_home_online, meanwhile):
+def test_a_copy_that_a_holder_has_lost_counts_until_the_poll_ends_if_its_uploader_is_online(
+    node, is_home_online, meanwhile
+):
     part = WatchedPart(HOME, held={node: 0b011})
     part.note_answer(node, 0b110, is_home_online=is_home_online)
     assert part.held == {node: meanwhile}

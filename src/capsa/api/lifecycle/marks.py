@@ -22,14 +22,14 @@ async def mark_day(connection: CommandContext, contents: CurrentContents, time: 
 
 
 async def mark_start(connection: CommandContext, contents: CurrentContents) -> None:
-    """Record what the catalog has before a lifecycle rule is set, unless a bucket has rules already."""
+    """Commit a `StartMark` if no bucket has lifecycle rules yet. Call this before setting a rule."""
     # An unreadable part of the catalog may have rules.
     if not contents.gaps and not await find_buckets_with_rules(contents):
         await _commit(connection, StartMark.of(contents.all_heads))
 
 
 async def _commit(connection: CommandContext, mark: DayMark | StartMark) -> None:
-    """Add a mark to the catalog. A day mark is left out if another host has marked that day already."""
+    """Commit a mark as a note in the catalog. If two hosts commit a `DayMark` for one day, only the first is kept."""
 
     def check_day_is_unmarked(kinds: Container[bytes]) -> None:
         if DayMark.kind in kinds:

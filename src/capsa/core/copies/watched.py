@@ -37,7 +37,10 @@ class WatchedPart(Struct):
     receipts: dict[NodeId, int] = field(default_factory=dict)
     """For each node, a bit mask of the blocks whose storage it has confirmed, as last reported by their uploader."""
     moved: dict[NodeId, int] = field(default_factory=dict)
-    """For each node, the blocks in `held` that it no longer has, and whose new holders may not be known yet."""
+    """For each node, a bit mask of the blocks that the running poll has found missing there.
+
+    These blocks may have moved to another node, so they stay in `held` until the poll has asked all nodes.
+    """
 
     @classmethod
     def at_home(cls, home: NodeId, claims: Sequence[ClaimRange], receipts: Mapping[NodeId, int]) -> Self:
@@ -54,16 +57,15 @@ class WatchedPart(Struct):
     def note_answer(self, node: NodeId, held: int, *, is_home_online: bool) -> None:
         """Record which blocks a node has now.
 
-        While the uploader is online, the blocks that another node has given up still count until `end_moves`.
-        A copy that moves appears on its new holder, disappears from its old one, and changes the uploader's receipts.
-        These three are asked one after the other, and the copy must not seem to be missing in between.
+        A copy that has moved would seem to be missing after its old holder has answered, and before its new holder and
+        the uploader have. So while the uploader is online, blocks that a holder no longer has count until `end_moves`.
         """
         may_have_moved = is_home_online and node != self.home
         self.moved[node] = self.held.get(node, 0) & ~held if may_have_moved else 0
         self.held[node] = held | self.moved[node]
 
     def end_moves(self) -> None:
-        """Stop counting the blocks that nodes have given up. All holders and the uploader must have been asked."""
+        """Stop counting the blocks that a poll has found missing. Call this when the poll has ended."""
         for node in self.moved.keys() & self.held.keys():
             self.held[node] &= ~self.moved[node]
         self.moved.clear()

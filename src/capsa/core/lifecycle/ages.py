@@ -45,7 +45,7 @@ def _last_midnight(time: float) -> int:
 
 
 class Arrival(NamedTuple):
-    """When an entry has reached the catalog, without any clock. An earlier arrival is the smaller one."""
+    """The position of a catalog entry among the marks, from which its age follows. Older entries sort first."""
 
     first_mark: int
     """The index of the first day mark that certainly includes the entry; `Timeline.unmarked` if none does."""
@@ -63,7 +63,7 @@ class Timeline:
         self._begins = 0
         """The time before which no modification time is believed, even for the entries of the first mark."""
         self._start = StartMark(-1, ())
-        """What the catalog had when the last time without lifecycle rules ended."""
+        """The newest start mark, which names the entries that are older than all current lifecycle rules."""
         self._progress = defaultdict[bytes, list[tuple[int, int]]](list)
         """For each device, its sequence number in each mark that names it, with the index of the day mark."""
         self._after_fork: dict[bytes, int] = {}
@@ -106,7 +106,7 @@ class Timeline:
 
     @property
     def unmarked(self) -> int:
-        """The index of the next day mark, which is the first to include the entries that are newer than all marks."""
+        """The number of day marks. It is the `Arrival.first_mark` of an entry that no day mark includes yet."""
         return len(self._marks)
 
     @property
@@ -127,7 +127,7 @@ class Timeline:
         return min([next_midnight(self.now), *(time for time in pending if time > self.now)])
 
     def arrival_of(self, dot: Dot, lamport: int) -> Arrival:
-        """Return when the entry with this dot and Lamport time has reached the catalog."""
+        """Return the position among the marks of the entry with this dot and Lamport time."""
         in_chains = (writer for writer in self._chains if _is_in_chain(writer, dot.sequence))
         writer = next(in_chains, writer_of(dot.device))
         follows_rules = not self._precedes_rules(writer, dot, lamport)

@@ -134,6 +134,6 @@ def sequences_of(heads: Iterable[Head]) -> dict[bytes, int]:
 
 
 def _progress_of(heads: Sequence[Head]) -> tuple[int, _Sequences]:
-    """Return the highest Lamport time of some heads, and the sequence numbers of their devices."""
+    """Return the fields `lamport` and `sequences` of a mark, for the catalog that has these heads."""
     lamport = max((head.lamport for head in heads), default=0)
     return lamport, tuple(sorted(sequences_of(heads).items())[:_WRITERS_MAX])

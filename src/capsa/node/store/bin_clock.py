@@ -19,7 +19,7 @@ _UNCONFIRMED_SIZE_MAX: Final = 4096
 _CLOCK_HISTORY: Final = "clock history"
 _CLOCK_HISTORY_SIZE_MAX: Final = 256
 _FUTURE_SECONDS: Final = 2 * 86400
-"""How far ahead a time in the bin must be to be corrected. A wrong time zone causes less, and is left alone."""
+"""Dates in the bin are corrected only if they lie further in the future than this. A wrong time zone causes less."""
 
 
 class BinClock(Component):
@@ -75,10 +75,10 @@ class BinClock(Component):
         await self._save_unconfirmed((await self._load_unconfirmed()).binning(now, self._timing.bin))
 
     async def correct_future_times(self) -> None:
-        """Start the bin's period now for blocks that went there while the clock was ahead, instead of at that date.
+        """Give today's date to the blocks in the bin that have a future date, because the clock was ahead.
 
-        Other computers must confirm the clock, because one that is behind would make all blocks seem too old later. The
-        new times still count as unconfirmed, in case those computers are behind as well.
+        Other computers must confirm today's date. A clock that is behind would backdate the whole bin, which would then
+        be emptied early. The new dates still count as unconfirmed, in case those computers are behind as well.
         """
         now, segments = self._clock.now(), self._storage.segments
         if self._has_other_owners():

@@ -315,7 +315,7 @@ class TargetConnection(Component):
             one.is_stale = True
 
     def expire_absence(self) -> None:
-        """Have the next read look for a target again that was just absent or has failed, unless that took long."""
+        """Drop the cached failure to find the target, so that the next read tries again. A slow failure is kept."""
         if not self._was_slow_to_fail:
             self._absent_until = -math.inf
 

@@ -224,7 +224,7 @@ class BlockRows:
             self._candidates.affected(numbers)
 
     def redate_bin(self, after: float, since: int) -> None:
-        """Give the blocks that went to the bin after a Unix time the Unix time `since` instead."""
+        """Replace each date of removal in the bin that is later than `after` by `since`. Both are Unix times."""
         self._db.execute("UPDATE bin SET since = ? WHERE since > ?", (since, after))
 
     def keep(self, numbers: array[int]) -> array[int]:

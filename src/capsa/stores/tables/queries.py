@@ -305,7 +305,7 @@ class Queries:
         return sorted(BlockId(row[0]) for row in rows)
 
     def has_binned_after(self, time: float) -> bool:
-        """Whether any block is recorded to have gone to the bin after a Unix time."""
+        """Whether the bin has a block whose date of removal is later than the given Unix time."""
         return bool(self._db.execute("SELECT 1 FROM bin WHERE since > ? LIMIT 1", (time,)).fetchall())
 
     def removed_by(
