@@ -15,7 +15,13 @@ from capsa.core.shared_keys import SharedKey, read_key, write_key, write_removal
 
 VECTORS = json.loads((Path(__file__).parents[1] / "vectors" / "shared_keys.json").read_text())
 OWNER = OwnerKeys.from_entropy(bytes.fromhex(VECTORS["entropy"]))
-KEY = AccessKey(**{**VECTORS["key"], "rights": frozenset(map(Right, VECTORS["key"]["rights"]))})
+
+
+def key_of(folder, rights, further_folders=(), **fields):
+    return AccessKey(**fields, folders=(folder, *further_folders), rights=frozenset(map(Right, rights)), is_shared=True)
+
+
+KEY = key_of(**VECTORS["key"])
 ENTRY, REMOVAL = (read_entry(bytes.fromhex(VECTORS[name])) for name in ("entry", "removal"))
 
 

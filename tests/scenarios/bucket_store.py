@@ -16,7 +16,7 @@ from capsa.testing.swarm.servers.programs import Programs, in_one_piece
 from capsa.testing.world.world import simulate
 
 DAY = 86400
-KEY = AccessKey("app", LOCAL_ID_PREFIX + "APP", "secret", "", frozenset(Right), longest_lock=30 * DAY)
+KEY = AccessKey("app", LOCAL_ID_PREFIX + "APP", "secret", (), frozenset(Right), longest_lock=30 * DAY)
 TAGS = (("state", "old"),)
 
 

@@ -17,8 +17,8 @@ from capsa.testing.world import homes
 from capsa.testing.world.members import Grid
 from capsa.testing.world.world import simulate
 
-KEEPER = AccessKey("keeper", "K", "secret", "b", frozenset((Right.READ, Right.ADD)))
-DESTROYER = AccessKey("destroyer", "D", "secret", "b", frozenset(Right))
+KEEPER = AccessKey("keeper", "K", "secret", ("b",), frozenset((Right.READ, Right.ADD)))
+DESTROYER = AccessKey("destroyer", "D", "secret", ("b",), frozenset(Right))
 
 
 async def pieces_of(data):

@@ -17,7 +17,7 @@ from capsa.testing.world.world import simulate
 from tests.scenarios.gaps import household, leave_with_note, revoke_laptop
 
 pytestmark = pytest.mark.full
-KEY = AccessKey("app", "CAPSXAPP", "secret", "", frozenset(Right))
+KEY = AccessKey("app", "CAPSXAPP", "secret", (), frozenset(Right), is_shared=True)
 
 
 async def add(client):

@@ -18,6 +18,14 @@ def test_no_module_needs_what_windows_lacks():
         try:
             import_module(".".join(parts).removesuffix(".__init__"))
         except (AssertionError, AttributeError, ImportError, OSError) as error:
-            if getattr(error, "name", None) not in ("grpc", "iroh", "mfusepy", "websockets", "zeroconf", "awscrt"):
+            if getattr(error, "name", None) not in (
+                "grpc",
+                "iroh",
+                "mfusepy",
+                "websockets",
+                "zeroconf",
+                "awscrt",
+                "multipart",
+            ):
                 failed[file] = error
     assert not failed

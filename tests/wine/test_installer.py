@@ -64,7 +64,7 @@ def test_the_program_is_found_and_is_complete(windows, work):
     assert not [file for file in files if any(place in file.read_bytes() for place in places)]
 
     (work / "platform.py").write_text("raise SystemExit('a module of the current folder was imported')")
-    extras = "awscrt.checksums, grpc, iroh, keyring, obstore, PIL.Image, watchfiles, websockets, zeroconf"
+    extras = "awscrt.checksums, grpc, iroh, keyring, multipart, obstore, PIL.Image, watchfiles, websockets, zeroconf"
     code = f"import capsa.platform, platform, sqlite3, ssl, lzma, bz2, {extras}; print(platform.system())"
     assert windows.run(windows.program / "python.exe", "-c", code, cwd=work).strip() == "Windows"
 

@@ -15,6 +15,7 @@ from capsa.core.catalog.view import UnionCursor
 from capsa.core.control.catalog import SyncWithMembers
 from capsa.core.ids import BlockId
 from capsa.core.shared_keys import FOLDER, NONCE_SIZE, SharedKey, read_key, write_key, write_removal
+from capsa.errors import RefusedError
 from capsa.runtime import Entropy
 
 
@@ -28,8 +29,10 @@ async def read_shared_keys(contents: CurrentContents, identifier: str | None = N
     return sorted(found, key=lambda one: (one.key.created, one.key.id))
 
 
-async def check_removals_readable(contents: CurrentContents) -> None:
+async def check_removals_readable(contents: CurrentContents, folder: str = FOLDER) -> None:
     """Raise `IncompleteError` if an unreadable page of another host's catalog may contain the removal of a key.
+
+    With another reserved `folder`, the check is for the notes there, such as the policies of buckets.
 
     A revoked host is left out once every node has said that it lacks the page, so that replacing a lost host ends the
     outage.
@@ -37,12 +40,12 @@ async def check_removals_readable(contents: CurrentContents) -> None:
     for device, gap in contents.open_gaps().items():
         if device in contents.newest:
             root = contents.root_of(contents.newest[device])
-            if await contents.drive(_needs_any(_visit_keys(root), contents.missing_pages)):
+            if await contents.drive(_needs_any(_visit_folder(root, folder), contents.missing_pages)):
                 raise incomplete([gap], "Shared access keys cannot be checked now")
 
 
-def _visit_keys(root: PageRef | None) -> Steps[None]:
-    cursor = UnionCursor([root], PathRange.under(FOLDER))
+def _visit_folder(root: PageRef | None, folder: str) -> Steps[None]:
+    cursor = UnionCursor([root], PathRange.under(folder))
     while (yield from cursor.next_entries()) is not None:
         pass
 
@@ -59,9 +62,12 @@ def _needs_any[T](steps: Steps[T], pages: Container[BlockId]) -> Steps[bool]:
 
 
 async def record_key(recorder: Recorder, key: AccessKey, entropy: Entropy) -> None:
-    """Commit a new shared access key to the catalog."""
+    """Commit a new shared access key to the catalog; `RefusedError` if another key has got its id meanwhile."""
 
     async def add(transaction: CatalogTransaction) -> None:
+        # The key itself may be there already, if the reply to an earlier attempt was lost.
+        if any(one.key != key for one in await read_shared_keys(transaction.before, key.id)):
+            raise RefusedError(f"Another key already has the id {key.id}.", "Use that key, or another id.")
         owner, nonce = recorder.owner.keys, entropy.take(NONCE_SIZE)
         transaction.entries.append(write_key(owner, key, nonce, transaction.next_dot, transaction.lamport))
         await transaction.publish()

@@ -18,7 +18,7 @@ from capsa.core.access import AccessKey, Right
 from capsa.core.catalog.entries import Count, Dot, RemovalEntry, StoredEntry
 from capsa.core.catalog.notes import make_note
 from capsa.core.catalog.removals import notes_in
-from capsa.core.encoding import decode, encode
+from capsa.core.encoding import decode, encode, without_added
 from capsa.core.keys import Label, OwnerKeys, derive
 from capsa.errors import FormatError
 
@@ -30,15 +30,17 @@ _RECORD_SIZE_MAX: Final = 8192
 
 
 class _Record(Struct, frozen=True, array_like=True):
-    """The stored fields of an `AccessKey`. They cannot grow, because a reader must not ignore a new restriction."""
+    """The stored fields of an `AccessKey`. A reader refuses fields that it does not know, which may be restrictions."""
 
     name: str
     secret: str
     folder: str
+    """The first of the key's folders; empty for all folders."""
     rights: tuple[Right, ...]
     created: Count
     expires: Count
     longest_lock: Count
+    further_folders: tuple[str, ...] = ()
 
     def __repr__(self) -> str:
         return "_Record()"
@@ -54,8 +56,9 @@ class SharedKey(Struct, frozen=True):
 def write_key(owner: OwnerKeys, key: AccessKey, nonce: bytes, dot: Dot, lamport: int) -> RemovalEntry:
     """Return the catalog entry that adds a shared access key. The nonce must be random."""
     rights = tuple(sorted(key.rights))
-    record = _Record(key.name, key.secret, key.folder, rights, key.created, key.expires, key.longest_lock)
-    sealed = nonce + _cipher(owner).encrypt(nonce, encode(record), _aad(key.id))
+    first, *further = key.folders or ("",)
+    record = _Record(key.name, key.secret, first, rights, key.created, key.expires, key.longest_lock, tuple(further))
+    sealed = nonce + _cipher(owner).encrypt(nonce, encode(without_added(record, 1)), _aad(key.id))
     return make_note(FOLDER + key.id, _KEY_MARK, sealed, dot, lamport)
 
 
@@ -80,18 +83,19 @@ def read_key(owner: OwnerKeys, path: str, entries: Iterable[StoredEntry]) -> Sha
 def _open(owner: OwnerKeys, identifier: str, sealed: bytes) -> AccessKey | None:
     try:
         plain = _cipher(owner).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], _aad(identifier))
-        record = decode(_Record, plain, size_max=_RECORD_SIZE_MAX)
+        record = decode(_Record, plain, size_max=_RECORD_SIZE_MAX, grown=True)
     except InvalidTag, ValueError, FormatError:
         return None
     return AccessKey(
         name=record.name,
         id=identifier,
         secret=record.secret,
-        folder=record.folder,
+        folders=(record.folder, *record.further_folders) if record.folder else (),
         rights=frozenset(record.rights),
         created=record.created,
         expires=record.expires,
         longest_lock=record.longest_lock,
+        is_shared=True,
     )
 
 

@@ -1,4 +1,4 @@
-"""Count and time the requests that the node's S3, WebDAV and HTTP servers answer, for `/metrics`.
+"""Count and time the requests that the node's S3, WebDAV and HTTP servers answer, for `/metrics` and the access log.
 
 Every label comes from a fixed list and never from the request's text, so that no client can add time series. The
 applications name no operation for health checks, so that a host that is not ready does not seem to fail requests.
@@ -11,6 +11,7 @@ from collections import Counter, defaultdict
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Final
 
+from capsa.frontends.access_log import log_request
 from capsa.runtime import loop_time
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ class RequestMetrics:
         self.durations[frontend, operation].add(seconds)
 
     def measuring(self, frontend: str, app: ASGIApp) -> ASGIApp:
-        """Wrap an ASGI application, so that its requests are counted under the given frontend's name."""
+        """Wrap an ASGI application, so that its requests are counted and logged under the given frontend's name."""
 
         async def measured(scope: Scope, receive: Receive, send: Send) -> None:
             exchange = _Exchange(receive, send)
@@ -65,7 +66,16 @@ class RequestMetrics:
                 await app(scope, exchange.receive, exchange.send)
             finally:
                 if OPERATION in scope:
-                    self.add(frontend, scope[OPERATION], exchange.status, loop_time() - exchange.began)
+                    operation, status, seconds = scope[OPERATION], exchange.status, loop_time() - exchange.began
+                    self.add(frontend, operation, status, seconds)
+                    log_request(
+                        scope,
+                        frontend=frontend,
+                        operation=operation,
+                        status=status,
+                        sent=exchange.sent,
+                        seconds=seconds,
+                    )
 
         return measured
 
@@ -84,11 +94,13 @@ class _Exchange:
 
     def __init__(self, receive: Receive, send: Send) -> None:
         self.began = loop_time()
+        self.sent = 0
+        """The bytes of the response's body that were sent so far."""
         self._receive = receive
         self._send = send
         self._code = 0
-        self._unsent: int | None = None
-        """The bytes that the response still lacks; None if it has no `Content-Length`."""
+        self._length: int | None = None
+        """The response's `Content-Length`, if it has one."""
         self._ending: str | None = None
 
     @property
@@ -106,11 +118,10 @@ class _Exchange:
         if message["type"] == "http.response.start":
             self._code = message["status"]
             length = dict(message.get("headers", ())).get(b"content-length")
-            self._unsent = None if length is None else int(length)
+            self._length = None if length is None else int(length)
         else:
-            if self._unsent is not None:
-                self._unsent -= len(message.get("body", b""))
+            self.sent += len(message.get("body", b""))
             # A client may disconnect as soon as it has the last byte, before the application says that no more follow.
-            if self._unsent == 0 or not message.get("more_body"):
+            if self.sent == self._length or not message.get("more_body"):
                 self._ending = self._ending or str(self._code)
         await self._send(message)

@@ -98,7 +98,7 @@ def test_responses_and_errors_have_the_headers_and_a_rule_grants_no_access(progr
         program.ask("PUT", path, b"data", origin),
         program.ask("GET", path, None, origin),
         program.ask("GET", path, None, origin | {"if-none-match": "*"}),
-        program.ask("GET", path + "?acl", None, origin),
+        program.ask("GET", path + "?torrent", None, origin),
         program.ask("GET", path, None, origin, age=3600),
         program.send("GET", path, None, origin),
     ]

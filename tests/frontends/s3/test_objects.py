@@ -306,13 +306,15 @@ def test_what_capsa_does_not_do_is_never_a_success(program):
         {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": in_days(1)},
         {"ObjectLockLegalHoldStatus": "ON"},
         {"ACL": "public-read"},
-        {"ServerSideEncryption": "AES256"},
-        {"StorageClass": "GLACIER"},
+        {"ACL": "authenticated-read"},
+        {"ServerSideEncryption": "aws:kms"},
+        {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32},
+        {"StorageClass": "EXPRESS_ONEZONE"},
     ):
         with refused("NotImplemented"):
             bucket.put("k", **options)
     bucket.put("k", b"kept")
-    for subject in ("?replication", "?tagging", "?policy", "?acl", "/k?legal-hold", "/k?acl", "/k?anything"):
+    for subject in ("?replication", "?website", "?events", "/k?legal-hold", "/k?torrent", "/k?policy"):
         for method in ("PUT", "DELETE", "GET"):
             assert code_of(program.ask(method, f"/{bucket.name}{subject}")) == (501, "NotImplemented")
     assert bucket.versions("k") == [b"kept"]

@@ -116,7 +116,7 @@ def request_of(program, method, url, headers=None):
 
 def test_a_change_that_was_done_cannot_be_replayed(program):
     request = request_of(program, "DELETE", "/b/k", program.sign("DELETE", "/b/k"))
-    signatures, now = Signatures(AccessKeys(program.home)), time.time()
+    signatures, now = Signatures(AccessKeys(program.home), lambda *_: False), time.time()
     signatures.check(request, now + 60)  # it failed, and is tried again
     signatures.note_done(request, now + 60)
     for ending in ("", ", XSignature=1"):
@@ -128,7 +128,7 @@ def test_a_change_that_was_done_cannot_be_replayed(program):
 @pytest.mark.parametrize("version", [None, "s3v4"])
 def test_a_link_expires(program, version):
     link = program.client(signature_version=version).generate_presigned_url("get_object", {"Bucket": "b", "Key": "k"})
-    signatures, now = Signatures(AccessKeys(program.home)), time.time()
+    signatures, now = Signatures(AccessKeys(program.home), lambda *_: False), time.time()
     assert signatures.check(request_of(program, "GET", link), now + 3000)[0].id == program.key["id"]
     with pytest.raises(S3Error, match="expired"):
         signatures.check(request_of(program, "GET", link), now + 3700)

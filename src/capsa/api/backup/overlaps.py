@@ -2,7 +2,7 @@
 
 If the folder of a writable access key is inside a backup, whichever is set up second is refused. An access key that
 also covers other folders only causes a warning, and so does an overlap that exists already. Read-only and expired
-access keys conflict with nothing.
+access keys conflict with nothing. A backup never overlaps public objects.
 """
 
 from __future__ import annotations
@@ -18,30 +18,30 @@ from capsa.api.home.access_file import read_access_keys
 from capsa.api.home.connection import CommandContext
 from capsa.api.keystore.unattended import open_unattended
 from capsa.api.snapshots.listing import find_backed_up, find_unreadable
+from capsa.client.bucket_policies import read_policies
 from capsa.client.shared_keys import read_shared_keys
 from capsa.core.access import AccessKey
-from capsa.core.files.names import is_under, overlap
+from capsa.core.files.names import SEPARATOR, is_under, overlap
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError, LockedError, RefusedError
 from capsa.suppression import suppress_and_log
 
 
 class Overlap(Struct, frozen=True):
-    """A writable access key (an S3 or WebDAV login), and a backed-up folder that overlaps the key's folder."""
+    """A writable access key (an S3 or WebDAV login), and a backed-up folder that overlaps one of the key's folders."""
 
     key: AccessKey
     backup: str
 
     @property
-    def shuts_out(self) -> bool:
-        """Whether the access key's whole folder is inside the backup, so that the key cannot write anywhere."""
-        return bool(self.key.folder) and is_under(self.key.folder, self.backup)
+    def shut_folder(self) -> str | None:
+        """Return a folder of the access key that is wholly inside the backup, so that the key cannot write there."""
+        return next((folder for folder in self.key.folders if is_under(folder, self.backup)), None)
 
     @property
     def message(self) -> str:
         """Return the warning that the access key can only read the backup."""
-        where = f"the folder {self.key.folder}" if self.key.folder else "all folders"
-        return f"The access key {self.key.name} is for {where}, but can only read the backup {self.backup}."
+        return f"The access key {self.key.name} is for {self.key.scope}, but can only read the backup {self.backup}."
 
 
 async def find_overlaps(connection: CommandContext, backups: Iterable[str]) -> list[Overlap]:
@@ -67,9 +67,9 @@ async def check_new_access_key(connection: CommandContext, key: AccessKey) -> li
                 "'capsa status' checks the other backups once it can."
             )
         overlaps = _pair([key], backups)
-        if refused := [one for one in overlaps if one.shuts_out]:
+        if refused := [one for one in overlaps if one.shut_folder]:
             raise RefusedError(
-                f"{key.folder} overlaps the backup {refused[0].backup}, which programs can only read.",
+                f"{refused[0].shut_folder} overlaps the backup {refused[0].backup}, which programs can only read.",
                 "Choose a folder outside the backup, or make a key that can only read.",
             )
         warnings += [one.message for one in overlaps]
@@ -80,22 +80,34 @@ async def check_backup_folder(connection: CommandContext, folder: str) -> list[s
     """Check a backup's stored folder for overlaps with the folders of S3 or WebDAV logins, and return warnings.
 
     These logins (access keys) can only read a backup. Raises `RefusedError` if a new backup would contain the whole
-    folder of a writable access key.
+    folder of a writable access key, or if any backup would be public.
     """
+    await check_not_public(connection, folder)
     if not (overlaps := await find_overlaps(connection, [folder])):
         return []
-    named = [one for one in overlaps if one.shuts_out]
+    named = [one for one in overlaps if one.shut_folder]
     if folder in await find_backed_up(connection) or await _may_hide_backups(connection):
         return [one.message for one in named]
     if named:
         key = named[0].key
         raise RefusedError(
-            f"{folder} overlaps {key.folder}, the folder of the access key {key.name}: programs can only read backups.",
+            f"{folder} overlaps {named[0].shut_folder}, the folder of the access key {key.name}: "
+            "programs can only read backups.",
             at_terminal(
                 "Back it up under another name with --as, or first run: `capsa access remove {name}`", name=key.name
             ),
         )
     return [one.message for one in overlaps]
+
+
+async def check_not_public(connection: CommandContext, folder: str) -> None:
+    """Raise `RefusedError` if a bucket's policy would let everybody read or list a part of a backup's stored folder."""
+    for policy in await read_policies(await connection.contents(), folder.partition(SEPARATOR)[0]):
+        if prefixes := policy.prefixes_reaching(folder):
+            raise RefusedError(
+                f"{folder} cannot be a backup, because a bucket policy makes {policy.bucket}/{min(prefixes)} public.",
+                "Back it up under another name, or first delete the bucket's policy with an S3 client.",
+            )
 
 
 async def check_overlaps(connection: CommandContext, patience: float | None) -> list[Finding]:
@@ -108,9 +120,9 @@ async def check_overlaps(connection: CommandContext, patience: float | None) -> 
     )
     with suppress_and_log(CapsaError, TimeoutError, reason="Other health checks report an unreadable catalog."):
         async with asyncio.timeout(patience):
-            keys = [key for key in await _writing_keys(connection) if key.folder]
+            keys = [key for key in await _writing_keys(connection) if key.folders]
             overlaps = _pair(keys, await find_backed_up(connection)) if keys else []
-        return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps if one.shuts_out]
+        return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps if one.shut_folder]
     return []
 
 
@@ -136,4 +148,8 @@ async def _writing_keys(connection: CommandContext) -> list[AccessKey]:
 
 def _pair(keys: Iterable[AccessKey], backups: Iterable[str]) -> list[Overlap]:
     folders = sorted(backups)
-    return [Overlap(key, folder) for key in keys for folder in folders if not key.folder or overlap(key.folder, folder)]
+    return [Overlap(key, folder) for key in keys for folder in folders if _overlaps(key, folder)]
+
+
+def _overlaps(key: AccessKey, backup: str) -> bool:
+    return not key.folders or any(overlap(folder, backup) for folder in key.folders)

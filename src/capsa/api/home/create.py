@@ -27,6 +27,7 @@ from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.home.running_node import attempts
 from capsa.api.results import NewHome, RecoveredHome
 from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.client.bucket_policies import read_policies
 from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
 from capsa.client.catalog.recovery import recover as recover_catalogs
 from capsa.client.copies.replication import ask_summary
@@ -412,7 +413,8 @@ async def recovering(
                 missing = await _find_missing(connection, search)
             missing.is_catalog_whole &= recovered.is_whole
             access_keys = await _find_inherited_keys(connection)
-            advice = tuple(map(Advice.of, (*warnings, *_name_missing(missing), *_name_inherited(access_keys))))
+            inherited = _name_inherited(access_keys) + await _name_public_buckets(connection)
+            advice = tuple(map(Advice.of, (*warnings, *_name_missing(missing), *inherited)))
             found = RecoveredHome(
                 *_ids(connection.home),
                 *counts,
@@ -469,6 +471,17 @@ async def _find_inherited_keys(connection: CommandContext) -> tuple[str, ...]:
         now, found = connection.clock.now(), await read_shared_keys(await connection.contents())
         return tuple(one.key.name for one in found if not one.is_removed and not one.key.has_expired(now))
     return ()
+
+
+async def _name_public_buckets(connection: CommandContext) -> list[Advice]:
+    """Return a notice if any bucket has a policy, because a target lacks the removals since its last update."""
+    with suppress_and_log(CapsaError, reason="The recovery reports an unreadable catalog."):
+        if buckets := [policy.bucket for policy in await read_policies(await connection.contents())]:
+            return [
+                f"Once this computer serves S3, everybody can read objects in these buckets: {', '.join(buckets)}."
+                + advise("If one of them was made private meanwhile, delete its policy again.")
+            ]
+    return []
 
 
 def _name_inherited(access_keys: Sequence[str]) -> list[Advice]:

@@ -154,7 +154,7 @@ ABOUT: Final = {
     "public_host": ("dynamic DNS name of the router, which is advertised to other nodes", '"home.example.net"'),
     "http": ('address of the web UI and the HTTP API, or "off"', '"127.0.0.1:4748"'),
     "http_hosts": (
-        "host names of reverse proxies that forward requests to that address and add TLS",
+        "host names under which this node is reached through a proxy; for S3, buckets are their subdomains",
         '["files.example.net"]',
     ),
     "s3": ('address of the S3 API, or "off"', '"127.0.0.1:4750"'),
@@ -162,6 +162,7 @@ ABOUT: Final = {
     "shutdown_timeout": ("how long running HTTP, S3 and WebDAV requests may take when the node stops", '"15s"'),
     "log": ('how the log is written: "text", or "json" for programs', '"json"'),
     "log_file": ('file to write a log to, besides stderr; "none" means no file', '"/var/log/capsa.log"'),
+    "access_log": ('file with a line for each request to S3, WebDAV and HTTP, or "none"', '"access.log"'),
     "log_size": ("size at which the log file is rotated", '"10MB"'),
     "log_files": ("how many log files are kept", "5"),
     "tls_certificate": (
@@ -199,7 +200,7 @@ class HomeSettings(Struct, frozen=True):
     """The parsed contents of `capsa.toml`. A field is None if the setting is absent.
 
     Sizes are in bytes, rates in bytes per second, durations in seconds, and `repair_share` and
-    `pause_on_battery` in percent. `log_file` is an absolute path, or empty for none.
+    `pause_on_battery` in percent. `log_file` and `access_log` are absolute paths, or empty for none.
     `owner_limit` is a number of bytes, or a text as `parse_limit` returns it.
 
     The fields' docstrings describe the values as users write them. `make reference` copies them to
@@ -308,7 +309,7 @@ class HomeSettings(Struct, frozen=True):
     """
     http_hosts: tuple[str, ...] | None = None
     """The host names of [reverse proxies](http.md#behind-a-web-server) in front of this node, such as
-    `["files.example.net"]`.
+    `["files.example.net"]`. For S3, a subdomain of such a name [is a bucket](s3.md#buckets-in-host-names).
 
     Default: none.
     """
@@ -327,6 +328,11 @@ class HomeSettings(Struct, frozen=True):
     """A file to which the node logs, in addition to stderr, or `"none"`.
 
     Default: none.
+    """
+    access_log: str | None = None
+    """A file that gets [one line for each request](s3.md#access-log) to S3, WebDAV and the HTTP API, or `"none"`.
+
+    It is rotated like the log file. Default: none.
     """
     log_size: int | None = None
     """The size at which the log file is rotated, from 10 kB to 1 GB.
@@ -775,6 +781,7 @@ class _Setting(Struct, frozen=True):
             "http_hosts": self._hosts,
             "log": lambda: self._expect(value in LOG_FORMATS, f"is neither {' nor '.join(LOG_FORMATS)}"),
             "log_file": lambda: "" if means_off(value) else self._file(),
+            "access_log": lambda: "" if means_off(value) else self._file(),
             "log_size": lambda: self._size(*_LOG_SIZES),
             "log_files": lambda: self._count(*_LOG_FILES),
             "tls_certificate": self._file,

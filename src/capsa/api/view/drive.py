@@ -94,7 +94,7 @@ class DriveView:
     async def find(self, stored_path: str) -> Item | None:
         """Return the file or folder at a stored path; None if it does not exist or the access key cannot see it.
 
-        The access key's own folder always exists. Outside that folder, only its ancestors are visible.
+        The access key's own folders always exist. Outside them, only their ancestors are visible.
         """
         program, inside = self.guard.key, stored_path and stored_path + SEPARATOR
         found = await self._tree.find(stored_path) if program.reaches(inside) else None
@@ -122,7 +122,8 @@ class DriveView:
         """Return one batch of a folder's entries. Call `check_readable` first."""
         program, inside = self.guard.key, folder and folder + SEPARATOR
         if not program.reaches(inside):
-            return Children([Item(inside + program.folder[len(inside) :].partition(SEPARATOR)[0])])
+            names = {one[len(inside) :].partition(SEPARATOR)[0] for one in program.folders_below(inside)}
+            return Children([Item(inside + name) for name in sorted(names)])
         found = await self._tree.children(folder, LISTED_MAX, start)
         return Children(
             [one for one in found.items if one.kind is not Kind.LINK and program.reaches(one.path)], found.rest

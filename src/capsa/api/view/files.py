@@ -59,15 +59,22 @@ class FileView:
     async def browse(self, prefix: str, *, delimiter: str, after: str, limit: int, at: str | None = None) -> Listing:
         """Return one page of a folder listing.
 
-        For an access key, listing an ancestor of its folder lists that folder.
+        For an access key, listing an ancestor of its folders lists those folders, one after the other.
         """
         if self._program is None:
             return await self._client.browse(prefix, delimiter=delimiter, after=after, limit=limit, at=at)
         guard, look = self._program
-        prefix = guard.narrow(await (await look()).contents.spelling(prefix_spellings(prefix), prefix=True))
-        found = await self._client.browse(prefix, delimiter=delimiter, after=after, limit=limit, at=at)
-        files = tuple(self._redact_file(file) for file in found.files if guard.key.reaches(file.key))
-        return Listing(files, tuple(filter(guard.key.reaches, found.folders)), found.next)
+        files, folders, last = list[File](), list[str](), after
+        for within in guard.narrow(await (await look()).contents.spelling(prefix_spellings(prefix), prefix=True)):
+            if (room := limit - len(files) - len(folders)) <= 0 and (files or folders):
+                return Listing(tuple(files), tuple(folders), last)
+            found = await self._client.browse(within, delimiter=delimiter, after=after, limit=room, at=at)
+            files += [self._redact_file(file) for file in found.files if guard.key.reaches(file.key)]
+            folders += filter(guard.key.reaches, found.folders)
+            if found.next is not None:
+                return Listing(tuple(files), tuple(folders), found.next)
+            last = max([last, *(file.key for file in found.files), *found.folders])
+        return Listing(tuple(files), tuple(folders), None)
 
     async def look_up(self, path: str, *, version: str | None = None, at: str | None = None) -> File:
         """Return a file's metadata, optionally for a given version or time."""

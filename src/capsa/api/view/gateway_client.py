@@ -12,6 +12,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, Self
 
+from msgspec import Struct
+
 from capsa.api.async_client import AsyncClient
 from capsa.api.catalog.gaps import OnIncomplete
 from capsa.api.home.connection import CommandContext
@@ -31,12 +33,16 @@ from capsa.api.view.uploads import Uploads
 from capsa.client.batches import SharedAnswer
 from capsa.client.encode.intake import IntakeBuffers
 from capsa.client.publications.reader import SIGN
-from capsa.core.access import SHARED_ID_PREFIX, AccessKey
+from capsa.client.shared_keys import check_removals_readable
+from capsa.core.access import AccessKey, Right, may_be_shared_id
 from capsa.core.catalog.labels import CorsRule
 from capsa.core.control.status import DescribeStanding
+from capsa.core.files.exact_names import stored_form
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.files.safe_saves import SafeSaves
 from capsa.core.health.readiness import EXPELLED, Unreadiness, find_unreadiness
+from capsa.core.public.notes import FOLDER as POLICIES_FOLDER
+from capsa.core.public.policy import Policy
 from capsa.core.quorum.requirement import Caller
 from capsa.errors import CapsaError, LockedError, UnreachableError
 from capsa.suppression import log_suppressed
@@ -47,6 +53,13 @@ _READINESS_SECONDS: Final = 4.0
 """How long a readiness check waits for the catalog. A host that takes longer counts as catching up."""
 
 _log = logging.getLogger(__name__)
+
+
+class PublicObjects(Struct, frozen=True):
+    """A bucket's policy, and a read-only view of the whole bucket. The caller must keep to the policy."""
+
+    policy: Policy
+    view: ObjectView
 
 
 class GatewayClient(AsyncClient):
@@ -100,11 +113,11 @@ class GatewayClient(AsyncClient):
         return self.access_keys.find(identifier)
 
     async def load_key(self, identifier: str) -> None:
-        """If the id is that of a shared access key, read the key from the catalog, so that `access_keys` finds it.
+        """If no known key has this id, look for a shared key in the catalog, so that `access_keys` finds it.
 
         Raises `UnreachableError` if this host cannot read the shared keys now, so that the client tries another host.
         """
-        if identifier.startswith(SHARED_ID_PREFIX) and self.access_keys.find(identifier) is None:
+        if self.access_keys.find(identifier) is None and may_be_shared_id(identifier):
             with _without_reasons():
                 await (await self._look_at_shared_keys()).load_shared_keys(self.access_keys, identifier)
 
@@ -119,7 +132,7 @@ class GatewayClient(AsyncClient):
 
     async def files(self, key: AccessKey) -> FileView:
         """Return the HTTP API's view of the files that an access key may use."""
-        guard = self._guard(key)
+        guard = await self._guard(key)
         if key.is_shared:
             await guard.check_current(await self._look_for_shared_key())
         else:
@@ -128,11 +141,29 @@ class GatewayClient(AsyncClient):
 
     async def objects(self, key: AccessKey) -> ObjectView:
         """Return the S3 view of the files that an access key may use; `LockedError` if the owner's keys are locked."""
-        guard = self._guard(key)
+        guard = await self._guard(key)
         sight = await (self._look_for_shared_key() if key.is_shared else self._look())
         if key.is_shared:
             await guard.check_current(sight)
         return ObjectView(guard, sight, self._look, self._room)
+
+    async def public_objects(self, bucket: str) -> PublicObjects | None:
+        """Return what a request without an access key may read in a bucket; None unless the bucket has a policy.
+
+        Nothing is public while the owner's keys are locked. Raises `UnreachableError` if this host cannot be sure that
+        it knows the current policy, by the same rule as for shared access keys.
+        """
+        with _without_reasons("This host cannot check what is public now."), suppress(LockedError):
+            sight = await self._look_at_shared_keys()
+            await check_removals_readable(sight.contents, POLICIES_FOLDER)
+            if (policy := await sight.policy_of(bucket)) is None:
+                return None
+            # A computer that did not know the policy yet may have begun a backup in the bucket.
+            policy = policy.sparing(await self._backed_up.find(sight))
+            reader = AccessKey("anonymous", "", "", (stored_form(bucket),), frozenset((Right.READ,)))
+            guard = Guard(reader, self.access_keys, self._backed_up, self.clock)
+            return PublicObjects(policy, ObjectView(guard, sight, self._look, self._room))
+        return None
 
     async def drive(self, key: AccessKey) -> DriveView:
         """Return the WebDAV view for an access key. Raises `LockedError` if the owner's keys are locked."""
@@ -147,8 +178,9 @@ class GatewayClient(AsyncClient):
         if (await self._open.link.ask(DescribeStanding(wait=True, brief=True))).is_expelled:
             raise UnreachableError(EXPELLED, "Use another host.")
 
-    def _guard(self, key: AccessKey) -> Guard:
-        key.check_valid(self.clock.now())
+    async def _guard(self, key: AccessKey) -> Guard:
+        key.check_valid(now := self.clock.now())
+        await self.access_keys.note_use(key, now)
         return Guard(key, self.access_keys, self._backed_up, self.clock, self._look_at_shared_keys)
 
     async def _context_at(self, at: When | None, path: str) -> CommandContext:
@@ -183,13 +215,13 @@ class GatewayClient(AsyncClient):
 
 
 @contextmanager
-def _without_reasons() -> Iterator[None]:
+def _without_reasons(message: str = "This host cannot check shared access keys now.") -> Iterator[None]:
     """Replace any error by one that names no host and no cause, because the request is not authenticated yet."""
     try:
         yield
     except CapsaError as error:
         log_suppressed(error, reason="The client is told to use another host, and the health status has the cause.")
-        raise UnreachableError("This host cannot check shared access keys now.", "Use another host.") from None
+        raise UnreachableError(message, "Use another host.") from None
 
 
 def _with_secret(keys: Iterable[AccessKey], secret: bytes) -> AccessKey | None:

@@ -13,6 +13,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import SETTINGS_FILE, read_settings, settings_or_defaults
 from capsa.api.snapshots.listing import backed_up_by
 from capsa.api.view.access_keys import AccessKeys
+from capsa.client.bucket_policies import read_policies
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.listings.snapshots import FOLDER, read_snapshots
 from capsa.client.puts.file_writer import FileWriter
@@ -20,7 +21,9 @@ from capsa.client.shared_keys import check_removals_readable, read_shared_keys
 from capsa.core.access import AccessKey, DeniedError, Right
 from capsa.core.catalog.labels import FolderRules, labels_of
 from capsa.core.catalog.scan import PathRange, count_entries
+from capsa.core.files.exact_names import stored_form
 from capsa.core.files.names import SEPARATOR, as_stored_path
+from capsa.core.public.policy import Policy
 from capsa.errors import CapsaError, RefusedError
 from capsa.platform.status import read_status
 from capsa.runtime import Clock
@@ -37,6 +40,7 @@ class CatalogContext:
         """A cache of the bucket settings of top-level folders, by name."""
         self.missing_buckets: set[str] = set()
         """A cache of names that no top-level folder has."""
+        self._policies: dict[str, Policy] = {}
         self._shared_keys_read: set[str | None] = set()
 
     @cached_property
@@ -65,6 +69,14 @@ class CatalogContext:
         """Return the S3 bucket settings of a stored path; None unless it is a top-level folder with such settings."""
         entry = None if SEPARATOR in path else await self.contents.current(path)
         return None if entry is None else labels_of(entry).rules
+
+    async def policy_of(self, bucket: str) -> Policy | None:
+        """Return the policy of the bucket with this S3 name, or None. This checks no permissions."""
+        if bucket not in self._policies:
+            # A bucket without a policy is not remembered, because anybody can ask for any number of them.
+            for policy in await read_policies(self.contents, stored_form(bucket)):
+                self._policies[policy.bucket] = policy
+        return self._policies.get(bucket)
 
     async def check_not_lockable(self, path: str) -> None:
         """Raise `DeniedError` if a path that is about to be moved or removed is a bucket with Object Lock."""
@@ -180,13 +192,13 @@ class Guard:
         self.key.need(Right.READ)
         self.key.check_reach(path)
 
-    def narrow(self, prefix: str) -> str:
-        """Restrict a listing's prefix to the access key's folder, and return the prefix to list."""
+    def narrow(self, prefix: str) -> list[str]:
+        """Restrict a listing's prefix to the access key's folders, and return the sorted prefixes to list."""
         self.key.need(Right.READ)
         if self.key.leads_to_folder(prefix):
-            return self.key.folder and self.key.folder + SEPARATOR
+            return self.key.folders_below(prefix) or [prefix]
         self.key.check_reach(prefix)
-        return prefix
+        return [prefix]
 
     def removal_right(self) -> Right:
         """Return the right that a removal requires.

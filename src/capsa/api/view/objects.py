@@ -102,10 +102,10 @@ class ObjectView:
     # --- reading
 
     async def rules(self, name: str) -> FolderRules:
-        """Return the settings of the bucket that contains an object. The access key's own bucket always exists."""
+        """Return the settings of the bucket that contains an object. The access key's own buckets always exist."""
         top, sight, program = name.partition(SEPARATOR)[0], self.sight, self.guard.key
         path = stored_form(top)
-        is_own = bool(program.folder) and program.leads_to_folder(path + SEPARATOR)
+        is_own = program.leads_to_folder(path + SEPARATOR)
         if not is_own:
             program.check_reach(path, as_folder=True)
         if (rules := sight.rules.get(path)) is not None:
@@ -157,8 +157,19 @@ class ObjectView:
         before the start. Each object has its current version, or all versions and delete markers if `history` is true.
         Links, and files without a valid object name, are omitted.
         """
-        contents, stored = self.sight.contents, stored_form(prefix)
-        within = prefix if (narrowed := self.guard.narrow(stored)) == stored else narrowed
+        stored, found = stored_form(prefix), list[ListingEntry]()
+        for narrowed in self.guard.narrow(stored):
+            # The common prefix of several of the key's folders is listed only once, because it sorts before the start.
+            start = found[-1].name + "\0" if found else low
+            within = prefix if narrowed == stored else narrowed
+            found += await self._list_within(within, prefix, delimiter, start, limit - len(found), history=history)
+        return found
+
+    async def _list_within(
+        self, within: str, prefix: str, delimiter: str, low: str, limit: int, *, history: bool
+    ) -> list[ListingEntry]:
+        """Return the part of a `listing` that has the names which begin with `within`."""
+        contents = self.sight.contents
         contents.check_whole("The listing would be incomplete")
         within, low = within[:_NAME_LENGTH_BOUND], low[:_NAME_LENGTH_BOUND]
         if history:

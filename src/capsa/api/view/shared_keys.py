@@ -8,8 +8,16 @@ from msgspec import Struct
 
 from capsa.api.backup.overlaps import check_new_access_key
 from capsa.api.home.connection import CommandContext
-from capsa.api.view.access_keys import AccessKeys, check_is_new, no_such_key, only_key
+from capsa.api.view.access_keys import (
+    AccessKeys,
+    check_is_new,
+    check_was_not_removed,
+    is_unknown_to_previous_release,
+    no_such_key,
+    only_key,
+)
 from capsa.client.shared_keys import read_shared_keys, record_key, record_removal, sync_with_hosts
+from capsa.client.upgrades import check_hosts_upgraded
 from capsa.core.access import AccessKey
 
 
@@ -36,9 +44,13 @@ async def list_shared_keys(connection: CommandContext) -> list[AccessKey]:
 
 
 async def add_shared_key(connection: CommandContext, key: AccessKey) -> Spread:
-    """Store a new shared access key; `RefusedError` if it overlaps a backup, or its name is taken."""
+    """Store a new shared access key; `RefusedError` if it overlaps a backup, or its name or id is taken."""
     await sync_with_hosts(connection.link)
     check_is_new(key, [*AccessKeys(connection.home.root).all(), *await list_shared_keys(connection)])
+    await check_was_not_removed(connection, key)
+    if is_unknown_to_previous_release(key):
+        refusal = "A shared key cannot be imported, have several folders or have the permission public"
+        await check_hosts_upgraded(connection.link, refusal, "would not accept it")
     warnings = await check_new_access_key(connection, key)
     await record_key(connection.files().recorder, key, connection.entropy)
     return Spread(key, await sync_with_hosts(connection.link), tuple(warnings))

@@ -50,8 +50,9 @@ class TakenError(RefusedError):
 async def list_top_folders(view: ObjectView) -> list[TopFolder]:
     """Return the top-level folders (S3 buckets) that the access key may use, sorted by name."""
     program, contents = view.guard.key, view.sight.contents
-    if program.folder:
-        return [TopFolder(program.folder.partition(SEPARATOR)[0], program.created * 10**9)]
+    if program.folders:
+        names = {folder.partition(SEPARATOR)[0] for folder in program.folders}
+        return [TopFolder(name, program.created * 10**9) for name in sorted(names)]
     program.need(Right.READ)
     contents.check_whole("The listing would be incomplete")
     found: dict[str, int] = {}
@@ -72,14 +73,14 @@ async def is_unused(view: ObjectView, name: str) -> bool:
     except NoFolderError:
         return True
     path, contents = path_of_name(name), view.sight.contents
-    is_own = path == view.guard.key.folder
+    is_own = path in view.guard.key.folders
     return is_own and await contents.current(path) is None and not await contents.is_folder(path)
 
 
 async def has_top_folder(view: ObjectView, name: str) -> bool:
     """Whether a top-level folder (S3 bucket) is in the readable catalog, and the access key may use any of it."""
     program, sight, path = view.guard.key, view.sight, stored_form(name)
-    if program.folder:
+    if program.folders:
         return program.leads_to_folder(path + SEPARATOR)
     if path in sight.rules:
         return True
@@ -109,6 +110,15 @@ async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> No
     if before is not None:
         raise TakenError(f"{name} is a file.", "Choose another name.")
     await _write_rules(view, path, None, rules)
+
+
+async def give_top_folder_an_entry(view: ObjectView, name: str) -> None:
+    """Give a bucket its own catalog entry, if it exists only through its files. This checks no permissions."""
+    path = path_of_name(name)
+    if (current := await view.sight.contents.current(path)) is None:
+        await _write_rules(view, path, None, FolderRules())
+    elif not _is_folder(current):
+        raise TakenError(f"{name} is a file.", "Choose another name.")
 
 
 async def change_rules(
@@ -183,7 +193,7 @@ async def keeping_top_folder(view: ObjectView, name: str) -> AsyncIterator[None]
     """Wrap a deletion so that the bucket survives it, even if the bucket existed only through its files."""
     await view.rules(name)
     path = stored_form(name)
-    is_implied = not view.guard.key.folder and await view.sight.contents.current(path) is None
+    is_implied = not view.guard.key.folders and await view.sight.contents.current(path) is None
     yield
     if is_implied:
         with suppress_and_log(CapsaError, reason="The deletion has succeeded; only an empty bucket may vanish."):

@@ -114,12 +114,12 @@ class Uploads:
 
     async def all(self, view: ObjectView, prefix: str) -> list[Upload]:
         """List the unfinished uploads whose object names begin with a prefix, sorted by name and then by age."""
-        within = view.guard.narrow(stored_form(prefix))
+        within = tuple(view.guard.narrow(stored_form(prefix)))
         await self._sweep(view)
         view.sight.contents.check_whole("The listing would be incomplete")
         unfinished = await read_uploads(view.sight.contents, paths_of_unexpired(view.now))
         found = (one for one in unfinished if one.name.startswith(prefix))
-        reached = (one for one in found if within == stored_form(prefix) or one.name.startswith(within))
+        reached = (one for one in found if stored_form(prefix) in within or one.name.startswith(within))
         return sorted(reached, key=lambda one: (one.name, one.claim))
 
     async def parts(self, view: ObjectView, upload: Upload, after: int = 0, limit: int = PARTS_MAX) -> list[Part]:

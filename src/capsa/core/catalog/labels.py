@@ -24,7 +24,9 @@ from capsa.errors import RefusedError, UsageError
 
 _TAG: Final = -1
 _CHOSEN_SIZE_MAX: Final = 6900
-"""The maximum encoded size of an object's headers and tags. Its other labels fit into the rest of a note."""
+"""The maximum encoded size of an object's headers and tags. Its other labels fit into the rest of a note,
+except for the details of its parts.
+"""
 
 Tags: TypeAlias = tuple[tuple[str, str], ...]
 """The keys and values of an S3 object's tags, sorted by key."""
@@ -108,7 +110,7 @@ class Labels(Struct, frozen=True, array_like=True, gc=False, tag=_TAG):
     parts: int = 0
     """The number of parts, if the version came from a multipart upload."""
     sizes: tuple[tuple[int, int], ...] = ()
-    """The sizes of a multipart upload's parts, run-length encoded as (size, count)."""
+    """The sizes of a multipart upload's parts, run-length encoded as (size, count); empty if they did not fit."""
     upload: bytes = b""
     """The last bytes of the multipart upload's id."""
     may_be_private: bool = False
@@ -122,6 +124,8 @@ class Labels(Struct, frozen=True, array_like=True, gc=False, tag=_TAG):
     filing: DavMetadata | None = None
     """The WebDAV metadata; None unless the version was stored through WebDAV."""
     tags: Tags = ()
+    part_checksums: bytes = b""
+    """The checksums of a multipart upload's parts, one after the other; empty if they did not fit."""
 
 
 NO_LABELS: Final = Labels(may_be_private=True)
@@ -150,17 +154,26 @@ def end_of_retention(seconds: int, now: float) -> int:
 
 
 def with_labels(version: VersionEntry, labels: Labels) -> VersionEntry:
-    """Return the version with S3 or WebDAV metadata in place of its attributes. Raises `UsageError` if too large."""
-    *first, rules, filing, tags = astuple(labels)
+    """Return the version with S3 or WebDAV metadata in place of its attributes. Raises `UsageError` if too large.
+
+    If there is no room for the checksums of an object's parts, or then for their sizes, these are left out.
+    """
+    if len(encoded := _encode(labels)) <= ATTRIBUTES_SIZE_MAX:
+        return describe(version, encoded)
+    if labels.part_checksums:
+        return with_labels(version, replace(labels, part_checksums=b""))
+    if labels.sizes:
+        return with_labels(version, replace(labels, sizes=()))
+    raise UsageError(f"The metadata of {version.key} has more than {ATTRIBUTES_SIZE_MAX:,} bytes.")
+
+
+def _encode(labels: Labels) -> bytes:
+    *first, rules, filing, tags, part_checksums = astuple(labels)
     # Unused last fields are omitted, so that labels keep the encoding that their test vectors have frozen.
-    fields = [_TAG, *first, rules and without_added(rules, 1 if rules.cors else 2)]
-    if filing or tags:
-        fields.append(filing and without_added(filing, 1))
-    if tags:
-        fields.append(tags)
-    if len(encoded := msgspec.msgpack.encode(fields)) > ATTRIBUTES_SIZE_MAX:
-        raise UsageError(f"The metadata of {version.key} has more than {ATTRIBUTES_SIZE_MAX:,} bytes.")
-    return describe(version, encoded)
+    added = [filing and without_added(filing, 1), tags, part_checksums]
+    while added and not added[-1]:
+        added.pop()
+    return msgspec.msgpack.encode([_TAG, *first, rules and without_added(rules, 1 if rules.cors else 2), *added])
 
 
 def check_size(headers: tuple[tuple[str, str], ...], tags: Tags) -> None:

@@ -26,4 +26,4 @@ class ExpiryConditions(Message, frozen=True, array_like=True):
     latest: Count
     """The Unix time by the fastest of the clocks that agree."""
     outdated: Count
-    """The number of the owner's computers that still run release 0.6.0, and would drop a bucket's rules."""
+    """The number of the owner's computers that still run release 0.6.0, and have not long been offline."""

@@ -14,7 +14,7 @@ STDIN: Final = "-"
 TEXT_SIZE_MAX: Final = 1024 * 1024
 """The maximum size in bytes of an input file with a cap, a contact card, an invite or recovery words."""
 _STDIN_OPTIONS: Final = (
-    "paths what cap_file invite invite_file card kit phrase_file passphrase_file new_passphrase_file"
+    "paths what cap_file invite invite_file card kit key_file phrase_file passphrase_file new_passphrase_file"
 )
 """The names of the options and arguments for which the value `-` means stdin."""
 _STORED_PATH_OPTIONS: Final = ("what", "key", "keys", "prefix", "sources", "target", "exclude", "subjects")

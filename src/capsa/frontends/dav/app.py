@@ -21,6 +21,7 @@ from capsa.api.view.gateway_client import GatewayClient
 from capsa.core.access import DeniedError
 from capsa.core.catalog.histories import RetainedError
 from capsa.errors import CapsaError
+from capsa.frontends.access_log import KEY_NAME, LOGGED_PATH
 from capsa.frontends.dav.call import Call, ServerState
 from capsa.frontends.dav.locks import Locks
 from capsa.frontends.dav.methods import METHODS
@@ -81,6 +82,7 @@ class DavApp:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
         scope[OPERATION] = request.method if request.method in ("OPTIONS", *METHODS) else OTHER
+        scope[LOGGED_PATH] = scope["path"]
         try:
             response = await self._answer(request)
         except CapsaError as error:
@@ -112,6 +114,7 @@ class DavApp:
             raise DavError(
                 401, "Log in with a key's id, not its name, and its secret.", "'capsa access add' makes one."
             )
+        request.scope[KEY_NAME] = key.name
         if (method := METHODS.get(request.method)) is None:
             raise DavError(405, "WebDAV has no such method.")
         return await method(await Call(request, await self._share.gateway.drive(key), self._share).looked_up())

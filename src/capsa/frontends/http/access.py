@@ -18,7 +18,8 @@ from starlette.types import Message, Receive, Scope, Send
 
 from capsa.api.view.gateway_client import GatewayClient
 from capsa.core.access import AccessKey
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, UnreachableError
+from capsa.frontends.access_log import KEY_NAME, LOGGED_PATH
 from capsa.frontends.http.logins import SESSION_PATH, Logins, Session
 from capsa.frontends.http.operations import CHECK_HOST, LOCAL, PROGRAM, SESSION_KEY
 from capsa.frontends.http.problems import problem, refuse
@@ -99,9 +100,8 @@ class Access:
             scope[CHECK_HOST] = self.gateway and self.gateway.check_is_member
             return True
         if scheme.lower() in ("bearer", "basic"):
-            # Unknown Basic credentials fall through to the cookie, because a reverse proxy may ask browsers for its own
-            # password, and pass that on.
-            if self.gateway is not None and (key := await find_key(self.gateway, scheme.lower(), token.strip())):
+            if self.gateway is not None and (key := await _key_of(self.gateway, scope, scheme.lower(), token.strip())):
+                scope[KEY_NAME], scope[LOGGED_PATH] = key.name, scope["path"]
                 scope[PROGRAM] = self.gateway, await self.gateway.files(key)
                 return True
             if scheme.lower() == "bearer":
@@ -121,6 +121,20 @@ def _first_cookie(headers: Headers, name: str) -> str:
     """
     pairs = (pair.strip().partition("=") for header in headers.getlist("cookie") for pair in header.split(";"))
     return next((value for found, _, value in pairs if found == name), "")
+
+
+async def _key_of(gateway: GatewayClient, scope: Scope, scheme: str, token: str) -> AccessKey | None:
+    """Return a request's access key, or None.
+
+    A reverse proxy may ask browsers for a password of its own, and pass that on. So the web UI's session still counts
+    if Basic credentials are unknown, or cannot be looked up now.
+    """
+    try:
+        return await find_key(gateway, scheme, token)
+    except UnreachableError:
+        if scheme == "basic" and SESSION_KEY in scope:
+            return None
+        raise
 
 
 async def find_key(gateway: GatewayClient, scheme: str, token: str) -> AccessKey | None:

@@ -1,8 +1,10 @@
 """The S3-compatible server for the stored files of `capsa.api.view`. A bucket is a top-level folder.
 
 - `app` is the ASGI application. `http.server` imports it at the first connection.
-- `buckets`, `listings`, `objects`, `multipart`, `locks`, `tags`, `cors` and `lifecycle` have the handlers, which
-  register with `operations`.
+- `buckets`, `listings`, `objects`, `parts`, `multipart`, `permissions`, `locks`, `tags`, `cors` and `lifecycle` have
+  the handlers, which register with `operations`.
+- `anonymous` decides which unsigned requests a bucket's policy allows.
+- `form_uploads` turns the upload of an HTML form into a PUT, with the help of `forms` and `form_policies`.
 - `signatures` authenticates requests, `bodies` and `checksums` verify their content, and `conditions` checks their
   preconditions.
 - `addressing` refuses requests whose bucket is in an unknown host name.

@@ -47,13 +47,11 @@ class HostCheck:
                 raise S3Error("InvalidRequest", self._explain(request.host, bucket))
 
     def _explain(self, host: str, bucket: str) -> str:
-        remedy = "use path-style addressing"
-        # A bucket with a dot in its name is never taken from a host name.
-        if "." not in bucket:
-            remedy += f", or add {host.removeprefix(f'{bucket}.')} to http_hosts in the node's capsa.toml"
+        endpoint = host.removeprefix(f"{bucket}.")
         return (
             f"The host name {host} begins with the bucket {bucket}, so it is not clear which bucket is meant. "
-            f"If the client puts the bucket into the host name, {remedy}. "
+            "If the client puts the bucket into the host name, use path-style addressing, "
+            f"or add {endpoint} to http_hosts in the node's capsa.toml. "
             f"If {host} is the server's own name, add that name to http_hosts."
         )
 

@@ -6,8 +6,8 @@ import asyncio
 import logging
 import socket
 import ssl
-from collections.abc import AsyncGenerator, Collection
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, AsyncIterator, Collection
+from contextlib import aclosing, asynccontextmanager
 from email.utils import formatdate
 from itertools import count
 from pathlib import Path
@@ -18,28 +18,44 @@ from starlette.types import Receive, Scope, Send
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.lifecycle.forecasts import Forecasts
 from capsa.api.view.gateway_client import GatewayClient
+from capsa.api.view.objects import ObjectView
 from capsa.api.view.top_folders import cors_rules_of
 from capsa.core.access import DeniedError
 from capsa.core.catalog.labels import CorsRule
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
+from capsa.frontends.access_log import KEY_NAME, LOGGED_PATH
 from capsa.frontends.http.joined_writes import joining_writes
 from capsa.frontends.http.readiness import READINESS_PATH, readiness_response
 from capsa.frontends.http.serving import answer
 from capsa.frontends.request_metrics import OPERATION, OTHER, requests_of_node
-from capsa.frontends.s3 import buckets, cors, lifecycle, listings, locks, multipart, objects, tags
+from capsa.frontends.s3 import (
+    anonymous,
+    buckets,
+    cors,
+    form_uploads,
+    lifecycle,
+    listings,
+    locks,
+    multipart,
+    objects,
+    parts,
+    permissions,
+    tags,
+)
 from capsa.frontends.s3.addressing import HostCheck
 from capsa.frontends.s3.documents import DECLARATION, error_document
 from capsa.frontends.s3.errors import S3Error, as_s3_error
+from capsa.frontends.s3.forms import Form, is_form_upload
 from capsa.frontends.s3.messages import Request, Response
 from capsa.frontends.s3.metrics_route import with_metrics
 from capsa.frontends.s3.operations import Call, Table
-from capsa.frontends.s3.signatures import Signatures, claimed_key_id
+from capsa.frontends.s3.signatures import ChunkSigner, Signatures, claimed_key_id, form_key_id, is_signed
 from capsa.runtime import start_task
 from capsa.suppression import suppress_and_log
 
 _log = logging.getLogger(__name__)
-_SUBJECTS: Final = (objects, multipart, listings, buckets, locks, tags, cors, lifecycle)
+_SUBJECTS: Final = (objects, parts, multipart, listings, buckets, permissions, locks, tags, cors, lifecycle)
 _TABLE: Final = Table(one for subject in _SUBJECTS for one in subject.operations)
 
 
@@ -61,7 +77,7 @@ class S3App:
         self._gateway = gateway
         self._hosts = frozenset(("localhost", *hosts))
         self._host_check = HostCheck(self._hosts)
-        self._signatures = Signatures(gateway.access_keys)
+        self._signatures = Signatures(gateway.access_keys, _TABLE.is_meaningless)
         self._forecasts = Forecasts()
         self._numbers = count(1)
         self._date = 0, ""
@@ -98,25 +114,72 @@ class S3App:
 
     async def _answer(self, request: Request, now: float, further: dict[str, str]) -> Response:
         """Carry out a request. Headers that belong on an error response too are added to `further`."""
+        request.scope[LOGGED_PATH] = f"/{request.name}" if request.key else f"/{request.bucket}"
         if request.method == "OPTIONS":
             request.scope[OPERATION] = "Preflight"
             return cors.answer_preflight(request, await self._cors_rules(request))
+        if is_form_upload(request):
+            return await self._answer_form(request, now, further)
+        if is_signed(request):
+            return await self._answer_signed(request, now, further)
+        return await self._answer_anonymous(request, further)
+
+    async def _answer_signed(self, request: Request, now: float, further: dict[str, str]) -> Response:
         await self._gateway.load_key(claimed_key_id(request))
-        try:
+        async with self._refusing_with_cors(request, further):
             key, signer = self._signatures.check(request, now)
+            request.scope[KEY_NAME] = key.name
             operation = _TABLE.find(request)
             request.scope[OPERATION] = operation.name_for(request)
             view = await self._gateway.objects(key)
             await self._host_check.check(request, view)
-        except S3Error, DeniedError:
-            # Without these headers, a web page could not tell an expired link from a broken connection.
-            further |= cors.refusal_headers(request, await self._cors_rules(request))
-            raise
-        if "origin" in request.headers or request.method in ("GET", "HEAD"):
-            further |= cors.response_headers(request, await cors_rules_of(view.sight, request.bucket))
-        response = await operation.run(Call(request, view, self._gateway.uploads, self._forecasts, signer))
+        further |= await _cors_headers(request, view)
+        response = await operation.run(self._call(request, view, signer))
         self._signatures.note_done(request, now)
         return response
+
+    async def _answer_form(self, request: Request, now: float, further: dict[str, str]) -> Response:
+        async with self._refusing_with_cors(request, further):
+            form = Form(request)
+            await form.read_fields()
+            await self._gateway.load_key(form_key_id(form.fields))
+            key = self._signatures.check_form(form.fields)
+            request.scope[KEY_NAME], request.scope[OPERATION] = key.name, form_uploads.OPERATION_NAME
+            put = form_uploads.as_put(request, form, now)
+            request.scope[LOGGED_PATH] = f"/{put.name}"
+            operation = _TABLE.find(put)
+            if operation.name != "PutObject":
+                raise S3Error("InvalidRequest", "The address of a form must name only a bucket.")
+            view = await self._gateway.objects(key)
+            await self._host_check.check(put, view)
+        further |= await _cors_headers(request, view)
+        return form_uploads.as_post_response(put, form, await operation.run(self._call(put, view)))
+
+    async def _answer_anonymous(self, request: Request, further: dict[str, str]) -> Response:
+        async with self._refusing_with_cors(request, further):
+            if request.method not in ("GET", "HEAD") or not request.bucket:
+                raise anonymous.not_public()
+            operation = _TABLE.find(request)
+            public = await self._gateway.public_objects(request.bucket)
+            if public is None or not anonymous.is_allowed(operation, request, public.policy):
+                raise anonymous.not_public()
+            request.scope[OPERATION] = operation.name
+            granted = await _cors_headers(request, public.view)
+            response = await anonymous.run_anonymously(operation, self._call(request, public.view), public.policy)
+        further |= granted
+        return response
+
+    def _call(self, request: Request, view: ObjectView, signer: ChunkSigner | None = None) -> Call:
+        return Call(request, view, self._gateway.uploads, self._forecasts, signer)
+
+    @asynccontextmanager
+    async def _refusing_with_cors(self, request: Request, further: dict[str, str]) -> AsyncIterator[None]:
+        """Add CORS headers if the request is refused, so that a web page can tell that from a broken connection."""
+        try:
+            yield
+        except S3Error, DeniedError:
+            further |= cors.refusal_headers(request, await self._cors_rules(request))
+            raise
 
     async def _cors_rules(self, request: Request) -> tuple[CorsRule, ...]:
         """Return the CORS rules for a request that is not authenticated; none if they cannot be read now."""
@@ -129,6 +192,12 @@ class S3App:
         if self._date[0] != int(now):
             self._date = int(now), formatdate(now, usegmt=True)
         return self._date[1]
+
+
+async def _cors_headers(request: Request, view: ObjectView) -> dict[str, str]:
+    if "origin" in request.headers or request.method in ("GET", "HEAD"):
+        return cors.response_headers(request, await cors_rules_of(view.sight, request.bucket))
+    return {}
 
 
 def _is_readiness_check(scope: Scope) -> bool:

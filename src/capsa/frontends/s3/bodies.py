@@ -66,15 +66,8 @@ class Body:
         request = self._request
         _check_size(self.size or 0, size_max)
         while not request.is_read:
-            try:
-                async with asyncio.timeout(SILENCE_SECONDS):
-                    message = await request.receive()
-            except TimeoutError:
-                raise S3Error("RequestTimeout", f"No bytes came for {SILENCE_SECONDS:.0f} seconds.") from None
-            if message["type"] != "http.request":
-                raise _incomplete()
-            request.is_read = not message.get("more_body")
-            for piece in self._chunks.feed(message["body"]) if self._chunks else (message["body"],):
+            data = await receive_piece(request)
+            for piece in self._chunks.feed(data) if self._chunks else (data,):
                 self._count += len(piece)
                 _check_size(self._count, size_max)
                 yield piece
@@ -120,6 +113,20 @@ class Body:
         self.observe(data)
         self.finish()
         return bytes(data)
+
+
+async def receive_piece(request: Request) -> bytes:
+    """Return the next bytes of a request's body, and set `is_read` at its end; `S3Error` if no more arrive."""
+    try:
+        async with asyncio.timeout(SILENCE_SECONDS):
+            message = await request.receive()
+    except TimeoutError:
+        raise S3Error("RequestTimeout", f"No bytes came for {SILENCE_SECONDS:.0f} seconds.") from None
+    if message["type"] != "http.request":
+        raise _incomplete()
+    request.is_read = not message.get("more_body")
+    data: bytes = message["body"]
+    return data
 
 
 def checksum_header(request: Request) -> str | None:

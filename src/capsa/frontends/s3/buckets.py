@@ -1,4 +1,4 @@
-"""Operations on buckets: list, make and remove them, and set their versioning."""
+"""Operations on buckets: list, make and remove them, set their versioning, and report their fixed settings."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from capsa.frontends.s3.bodies import Body
 from capsa.frontends.s3.documents import element, fields, malformed, parse, show_time
 from capsa.frontends.s3.errors import S3Error, not_implemented
 from capsa.frontends.s3.messages import Response, xml_response
+from capsa.frontends.s3.metadata import ENCRYPTION
 from capsa.frontends.s3.operations import Call, Level, Operations
 from capsa.frontends.s3.setup import BUCKET_RULE, REGION, is_bucket_name
 
@@ -44,7 +45,7 @@ async def create_bucket(call: Call) -> Response:
     await _check_configuration(call)
     lockable = request.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true"
     if await is_unused(view, request.bucket):
-        if not view.guard.key.folder and not is_bucket_name(request.bucket):
+        if not view.guard.key.folders and not is_bucket_name(request.bucket):
             raise S3Error("InvalidBucketName", f"A new bucket's name has {BUCKET_RULE}.")
         rules = FolderRules(Versioning.ENABLED, lockable=True) if lockable else FolderRules()
         await make_top_folder(view, request.bucket, rules)
@@ -108,3 +109,36 @@ async def put_versioning(call: Call) -> Response:
 
     await change_rules(call.view, call.request.bucket, change)
     return Response()
+
+
+@operations.add("GetBucketTagging", "GET", Level.BUCKET, "tagging")
+async def get_tagging(call: Call) -> Response:
+    await call.view.rules(call.request.bucket)
+    raise S3Error("NoSuchTagSet", "This bucket has no tags.", BucketName=call.request.bucket)
+
+
+@operations.add("GetBucketEncryption", "GET", Level.BUCKET, "encryption")
+async def get_encryption(call: Call) -> Response:
+    await call.view.rules(call.request.bucket)
+    default = element("ApplyServerSideEncryptionByDefault", fields(SSEAlgorithm=ENCRYPTION))
+    return xml_response("ServerSideEncryptionConfiguration", element("Rule", default, fields(BucketKeyEnabled=False)))
+
+
+@operations.add("PutBucketEncryption", "PUT", Level.BUCKET, "encryption")
+async def put_encryption(call: Call) -> Response:
+    """Accept the configuration that every bucket has."""
+    await call.view.rules(call.request.bucket)
+    rules = list((await call.document("ServerSideEncryptionConfiguration")).each("Rule"))
+    if len(rules) != 1 or (default := rules[0].child("ApplyServerSideEncryptionByDefault")) is None:
+        raise malformed("it needs one Rule with ApplyServerSideEncryptionByDefault")
+    if default.get("SSEAlgorithm") != ENCRYPTION or default.get("KMSMasterKeyID"):
+        raise not_implemented(f"any server-side encryption but {ENCRYPTION}")
+    return Response()
+
+
+@operations.add("DeleteBucketEncryption", "DELETE", Level.BUCKET, "encryption")
+@operations.add("DeleteBucketTagging", "DELETE", Level.BUCKET, "tagging")
+async def reset_fixed_setting(call: Call) -> Response:
+    """Accept a return to the default, which every bucket has: encryption with AES-256, or no tags."""
+    await call.view.rules(call.request.bucket)
+    return Response(204)

@@ -1,8 +1,7 @@
 """Cross-origin resource sharing (CORS): a bucket's rules, preflight requests, and the headers of other responses.
 
-The rules only tell browsers which web sites may send requests and read the responses. They grant no access: every
-request except a preflight still needs a signature. See "Elements of a CORS configuration" in the user guide of Amazon
-S3.
+The rules only tell browsers which web sites may send requests and read the responses. They grant no access. See
+"Elements of a CORS configuration" in the user guide of Amazon S3.
 """
 
 from __future__ import annotations
@@ -120,7 +119,7 @@ def answer_preflight(request: Request, rules: Sequence[CorsRule]) -> Response:
 
 
 def response_headers(request: Request, rules: Sequence[CorsRule]) -> dict[str, str]:
-    """Return the CORS headers for the response to a signed request, whether it has succeeded or failed.
+    """Return the CORS headers for the response to an authorised request, whether it has succeeded or failed.
 
     `Vary` is sent even without an origin. A cache would otherwise reuse that response for a cross-origin request.
     """

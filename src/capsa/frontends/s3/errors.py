@@ -18,7 +18,8 @@ _STATUSES: Final = {
     for status, codes in {
         403: "AccessDenied AccessForbidden InvalidAccessKeyId RequestTimeTooSkewed SignatureDoesNotMatch",
         404: "NoSuchBucket NoSuchKey NoSuchUpload NoSuchVersion NoSuchObjectLockConfiguration "
-        "NoSuchCORSConfiguration NoSuchLifecycleConfiguration ObjectLockConfigurationNotFoundError",
+        "NoSuchBucketPolicy NoSuchCORSConfiguration NoSuchLifecycleConfiguration NoSuchTagSet "
+        "ObjectLockConfigurationNotFoundError",
         405: "MethodNotAllowed",
         409: "BucketAlreadyExists BucketAlreadyOwnedByYou BucketNotEmpty InvalidBucketState",
         411: "MissingContentLength",

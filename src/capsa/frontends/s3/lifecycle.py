@@ -46,8 +46,7 @@ _TRANSITION_DEFAULT: Final = {"x-amz-transition-default-minimum-object-size": "a
 operations = Operations()
 
 
-# MinIO's client always sends `withUpdatedAt`, and does without the header for which that asks.
-@operations.add("GetBucketLifecycleConfiguration", "GET", Level.BUCKET, "lifecycle", "withUpdatedAt")
+@operations.add("GetBucketLifecycleConfiguration", "GET", Level.BUCKET, "lifecycle")
 async def get_lifecycle(call: Call) -> Response:
     if not (rules := (await call.view.rules(call.request.bucket)).lifecycle):
         raise S3Error("NoSuchLifecycleConfiguration", "This bucket has no lifecycle configuration.")

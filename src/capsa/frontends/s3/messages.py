@@ -40,9 +40,9 @@ class Request:
         self.query = _parameters(scope["query_string"]) if scope["query_string"] else {}
         self.path = _decoded(self.raw_path)
         self.host = self.headers.get("host", "").partition(":")[0].lower()
-        label, _, domain = self.host.partition(".")
-        self.is_virtual = domain in hosts and self.host not in hosts
-        name = read_name(f"{label}{self.path}" if self.is_virtual else self.path[1:])
+        subdomain = _subdomain(self.host, hosts)
+        self.is_virtual = bool(subdomain)
+        name = read_name(f"{subdomain}{self.path}" if self.is_virtual else self.path[1:])
         self.bucket, _, self.key = name.partition("/")
 
     @property
@@ -80,6 +80,13 @@ def parse_number(text: str, what: str) -> int:
     if not (text.isascii() and text.isdecimal() and len(text) <= _DIGITS_MAX):
         raise S3Error("InvalidArgument", f"{what} is not a whole number.")
     return int(text)
+
+
+def _subdomain(host: str, hosts: Collection[str]) -> str:
+    """Return what a host name has in front of the longest of the `hosts` with which it ends; empty if nothing."""
+    if host in hosts:
+        return ""
+    return min((host.removesuffix(f".{one}") for one in hosts if host.endswith(f".{one}")), key=len, default="")
 
 
 def _parameters(query: bytes) -> dict[str, str]:

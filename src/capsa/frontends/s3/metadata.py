@@ -9,7 +9,7 @@ from wsgiref.handlers import format_date_time
 from capsa.api.view.objects import id_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import HistoryItem
-from capsa.core.catalog.labels import FolderRules, Labels, Versioning, labels_of
+from capsa.core.catalog.labels import Checksum, FolderRules, Labels, Versioning, labels_of
 from capsa.core.catalog.removals import Marker
 from capsa.frontends.s3 import checksums
 from capsa.frontends.s3.documents import fields, show_time
@@ -25,6 +25,9 @@ STANDARD: Final = (
     "expires",
 )
 MODE: Final = "COMPLIANCE"
+ENCRYPTION: Final = "AES256"
+"""S3's name for encryption with AES-256 under keys that the server manages, which capsa applies to every object."""
+ENCRYPTION_HEADERS: Final = {"x-amz-server-side-encryption": ENCRYPTION}
 _USER: Final = "x-amz-meta-"
 _USER_SIZE_MAX: Final = 2048
 _SIZE_MAX: Final = 6000
@@ -85,16 +88,16 @@ def version_headers(layer: HistoryItem | None, rules: FolderRules) -> dict[str, 
 
 
 def stored_headers(version: VersionEntry, rules: FolderRules) -> dict[str, str]:
-    """Return the version id header for a newly stored object, or no header unless versioning is enabled."""
-    return version_headers(version, rules) if rules.versioning is Versioning.ENABLED else {}
+    """Return the headers for a newly stored object: its encryption, and its version id if versioning is enabled."""
+    return ENCRYPTION_HEADERS | (version_headers(version, rules) if rules.versioning is Versioning.ENABLED else {})
 
 
-def checksum_headers(labels: Labels) -> dict[str, str]:
-    """Return the headers with the checksum of a whole object."""
+def checksum_headers(labels: Labels, of_part: Checksum | None = None) -> dict[str, str]:
+    """Return the headers with the checksum of a whole object, or with the given checksum of one of its parts."""
     if (checksum := labels.checksum) is None:
         return {}
     return {
-        checksums.HEADER + checksum.algorithm: checksums.show(checksum, labels.parts),
+        checksums.HEADER + checksum.algorithm: checksums.show(of_part or checksum, labels.parts),
         checksums.HEADER + "type": checksums.show_type(composite=checksum.composite),
     }
 
@@ -115,6 +118,7 @@ def object_headers(version: VersionEntry, labels: Labels) -> dict[str, str]:
         "x-content-type-options": "nosniff",
         "content-type": version.media_type,
         **dict(labels.headers),
+        **ENCRYPTION_HEADERS,
         "etag": etag_of(version, labels),
         "last-modified": format_date_time(modified_at(version)),
     }

@@ -33,7 +33,10 @@ from capsa.frontends.s3.tags import tags_to_keep
 
 PART_SIZE_MIN: Final = 5 * 1024 * 1024
 OBJECT_SIZE_MAX: Final = 1024**4
-_RUNS_MAX: Final = 64
+_RUNS_MAX: Final = 512
+"""The most runs of parts with equal sizes that an object's labels record."""
+_PART_CHECKSUMS_SIZE_MAX: Final = 4096
+"""The most bytes that the checksums of an object's parts may take in its labels."""
 _UPLOAD_MARK: Final = slice(-8, None)
 _SOURCE_RANGE: Final = re.compile(r"bytes=([0-9]{1,19})-([0-9]{1,19})")
 _UPLOAD_OWNER_FIELDS: Final = element("Initiator", OWNER) + element("Owner", OWNER) + fields(StorageClass="STANDARD")
@@ -55,7 +58,7 @@ async def create_upload(call: Call) -> Response:
     sums, kept, tags = _checksum_kind(request), metadata.headers_to_keep(request), tags_to_keep(request)
     check_size(kept, tags)
     upload = await call.uploads.begin(call.view, request.name, kept, await retention_of(call), sums, tags)
-    headers = await abort_headers(call, upload)
+    headers = metadata.ENCRYPTION_HEADERS | await abort_headers(call, upload)
     if sums is not None:
         kind = checksums.show_type(composite=sums.composite)
         headers |= {f"{checksums.HEADER}algorithm": sums.algorithm.upper(), f"{checksums.HEADER}type": kind}
@@ -84,7 +87,7 @@ async def upload_part(call: Call) -> Response:
         raise S3Error("InvalidRequest", f"The parts of this upload have checksums by {algorithm.upper()}.")
     part = await call.uploads.add_part(call.view, upload, number, body.pieces(), body.observe, body.finish)
     sums = {checksums.HEADER + part.algorithm: _checksum_of(part)} if part.algorithm else {}
-    return Response(200, {"etag": _etag_of(part), **sums})
+    return Response(200, {"etag": _etag_of(part), **sums, **metadata.ENCRYPTION_HEADERS})
 
 
 async def _copy_part(call: Call, upload: Upload, number: int) -> Response:
@@ -100,7 +103,7 @@ async def _copy_part(call: Call, upload: Upload, number: int) -> Response:
     sums = checksums.Sums(algorithm)
     async with aclosing((await call.view.open(source)).pieces(wanted, PIECE_SIZE)) as pieces:
         part = await call.uploads.add_part(call.view, upload, number, pieces, sums.observe, sums.labels)
-    return xml_response("CopyPartResult", _facts(part), headers=headers)
+    return xml_response("CopyPartResult", _facts(part), headers=headers | metadata.ENCRYPTION_HEADERS)
 
 
 @operations.add("CompleteMultipartUpload", "POST", Level.OBJECT, "uploadId")
@@ -179,11 +182,14 @@ def _labels_of(request: Request, upload: Upload, parts: Sequence[Part]) -> Label
         if checksum is None or announced != (algorithm, checksums.show(checksum).partition("-")[0]):
             raise S3Error("BadDigest", "The parts do not have the checksum that was announced.")
     runs = tuple((size, len(list(equal))) for size, equal in groupby(part.size for part in parts))
+    sizes = runs if len(runs) <= _RUNS_MAX else ()
+    part_checksums = b"".join(part.checksum for part in parts) if checksum and sizes else b""
     return Labels(
         checksums.combine("md5", [(part.md5, part.size) for part in parts], composite=True).value,
         checksum=checksum,
         parts=len(parts),
-        sizes=runs if len(runs) <= _RUNS_MAX else (),
+        sizes=sizes,
+        part_checksums=part_checksums if len(part_checksums) <= _PART_CHECKSUMS_SIZE_MAX else b"",
         upload=upload.id[_UPLOAD_MARK].encode(),
     )
 

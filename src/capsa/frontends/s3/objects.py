@@ -28,12 +28,17 @@ from capsa.frontends.s3.locks import retention_of
 from capsa.frontends.s3.lookup import find_source, find_version
 from capsa.frontends.s3.messages import Request, Response, xml_response
 from capsa.frontends.s3.operations import Call, Level, Operations
+from capsa.frontends.s3.parts import part_checksum, part_ranges
 from capsa.frontends.s3.tags import tags_to_keep
 from capsa.runtime import concurrently
 
 PIECE_SIZE: Final = 256 * 1024
 DELETED_MAX: Final = 1000
 _READING: Final = ("versionId", "partNumber", *(f"response-{name}" for name in metadata.STANDARD))
+_CACHE_HEADERS: Final = ("cache-control", "etag", "expires", "last-modified")
+"""The headers with which a cache renews its copy after the status 304 (RFC 9110, 15.4.5)."""
+_COPY_SETTINGS: Final = ("x-amz-server-side-encryption", "x-amz-storage-class")
+"""Headers with which an object may be copied onto itself, as at Amazon, although they change nothing here."""
 
 operations = Operations()
 
@@ -42,24 +47,24 @@ operations = Operations()
 @operations.add("GetObject", "GET", Level.OBJECT, "", *_READING)
 async def get_object(call: Call) -> Response:
     request = call.request
+    if request.headers.get("x-amz-server-side-encryption"):
+        raise S3Error("InvalidArgument", "The header x-amz-server-side-encryption is only for storing an object.")
     version = await find_version(call, request.name, request.query.get("versionId"))
     labels = labels_of(version)
     headers = metadata.object_headers(version, labels)
     headers |= metadata.version_headers(version, await call.view.rules(request.bucket))
-    if is_unchanged(request.headers, version):
-        return Response(304, {name: headers[name] for name in ("etag", "last-modified")})
-    # A request for a version by its id gets no date, because that version may not be current.
-    if "versionId" not in request.query:
-        headers |= await expiration_headers(call, version)
     for name in metadata.STANDARD if request.query else ():
         if (value := request.query.get(f"response-{name}")) is not None:
             headers[name] = metadata.check_header(name, value.encode().decode("latin-1"))
-    wanted = _requested_range(request, version, labels, headers)
-    if wanted is not None:
-        headers["content-range"] = f"bytes {wanted.start}-{wanted.stop - 1}/{version.size}"
-    elif request.headers.get("x-amz-checksum-mode", "").upper() == "ENABLED":
-        headers |= metadata.checksum_headers(labels)
-    response, wanted = Response(200 if wanted is None else 206, headers), wanted or range(version.size)
+    if is_unchanged(request.headers, version):
+        return Response(304, {name: headers[name] for name in _CACHE_HEADERS if name in headers})
+    # A request for a version by its id gets no date, because that version may not be current.
+    if "versionId" not in request.query:
+        headers |= await expiration_headers(call, version)
+    portion = _requested_range(request, version, labels)
+    headers |= _portion_headers(request, version, labels, portion)
+    response = Response(200 if portion is None else 206, headers)
+    wanted = range(version.size) if portion is None else portion
     headers["content-length"] = str(len(wanted))
     if request.method == "GET" and wanted:
         pieces: AsyncGenerator[Buffer] = (await call.view.open(version)).pieces(wanted, PIECE_SIZE)
@@ -72,21 +77,15 @@ async def get_object(call: Call) -> Response:
     return response
 
 
-def _requested_range(request: Request, version: VersionEntry, labels: Labels, headers: dict[str, str]) -> range | None:
-    """Return the byte range that `Range` or `partNumber` requests, or None for the whole object.
-
-    For a part, this also adds the number of parts to the response headers.
-    """
+def _requested_range(request: Request, version: VersionEntry, labels: Labels) -> range | None:
+    """Return the byte range that `Range` or `partNumber` requests, or None for the whole object."""
     if "partNumber" in request.query:
         if "range" in request.headers:
             raise S3Error("InvalidRequest", "A request can ask for a range or for a part, not for both.")
-        if labels.parts and not labels.sizes:
-            raise not_implemented("reading parts of so many different sizes by their numbers")
-        sizes = [size for size, times in labels.sizes for _ in range(times)] or [version.size]
-        if not 1 <= (number := request.number("partNumber", 0)) <= len(sizes):
-            raise S3Error("InvalidPart", f"This object has {len(sizes)} parts.")
-        headers |= {"x-amz-mp-parts-count": str(labels.parts)} if labels.parts else {}
-        return range(sum(sizes[: number - 1]), sum(sizes[:number])) or None
+        parts = part_ranges(version, labels)
+        if not 1 <= (number := request.number("partNumber", 0)) <= len(parts):
+            raise S3Error("InvalidPart", f"This object has {len(parts)} parts.")
+        return parts[number - 1] if version.size else None
     if "range" not in request.headers:
         return None
     if (wanted := wanted_range(request.headers, validators_of(version), version.size)) is not None and not wanted:
@@ -94,6 +93,23 @@ def _requested_range(request: Request, version: VersionEntry, labels: Labels, he
             "InvalidRange", f"This object has {version.size} bytes.", {"content-range": f"bytes */{version.size}"}
         )
     return wanted
+
+
+def _portion_headers(request: Request, version: VersionEntry, labels: Labels, portion: range | None) -> dict[str, str]:
+    """Return the headers that describe the requested bytes: their position, and their checksum if it is asked for."""
+    headers, number = dict[str, str](), request.number("partNumber", 0)
+    if portion is not None:
+        # The last part of an object may be empty, and then has no position that the header could express.
+        position = f"{portion.start}-{portion.stop - 1}" if portion else "*"
+        headers["content-range"] = f"bytes {position}/{version.size}"
+    if number and labels.parts:
+        headers["x-amz-mp-parts-count"] = str(labels.parts)
+    if request.headers.get("x-amz-checksum-mode", "").upper() == "ENABLED":
+        if number and (of_part := part_checksum(labels, number)):
+            headers |= metadata.checksum_headers(labels, of_part)
+        elif portion is None:
+            headers |= metadata.checksum_headers(labels)
+    return headers
 
 
 @operations.add("PutObject", "PUT", Level.OBJECT)
@@ -128,7 +144,9 @@ async def _copy_object(call: Call) -> Response:
     replaces_tags = _is_replace(request, "x-amz-tagging-directive")
     is_itself = source.key == stored_form(request.name.removesuffix("/"))
     algorithm = request.headers.get(f"{checksums.HEADER}algorithm", "").lower()
-    changes_nothing = not (replaces_metadata or replaces_tags or algorithm)
+    changes_nothing = not (
+        replaces_metadata or replaces_tags or algorithm or any(map(request.headers.get, _COPY_SETTINGS))
+    )
     if changes_nothing and is_itself and "?versionId=" not in request.headers["x-amz-copy-source"]:
         raise S3Error("InvalidRequest", "An object can be copied onto itself only to replace its metadata.")
     if replaces_metadata:
@@ -137,7 +155,7 @@ async def _copy_object(call: Call) -> Response:
         labels = replace(labels, tags=tags_to_keep(request))
     check_size(labels.headers, labels.tags)
     if algorithm:
-        labels = replace(labels, checksum=await _checksum_of(call, source, algorithm))
+        labels = replace(labels, checksum=await _checksum_of(call, source, algorithm), part_checksums=b"")
     version = await view.copy(
         source,
         request.name,

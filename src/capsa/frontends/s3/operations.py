@@ -18,37 +18,65 @@ from capsa.frontends.s3.addressing import ADDRESSING_HINT
 from capsa.frontends.s3.bodies import Body
 from capsa.frontends.s3.errors import S3Error, not_implemented
 from capsa.frontends.s3.messages import Request, Response
+from capsa.frontends.s3.metadata import ENCRYPTION
 from capsa.frontends.s3.signatures import ChunkSigner
 
-_OPERATION_NAME_PARAMETER: Final = "x-id"
-"""A query parameter with which SDKs name the operation. It is accepted on every request, and ignored."""
+PUBLIC_READ: Final = "public-read"
+_READING: Final = ("GET", "HEAD")
+_AMAZONS_SUBRESOURCES: Final = (
+    "abac accelerate acl analytics annotation attributes cors default-storage-class delete encryption "
+    "intelligent-tiering inventory legal-hold lifecycle list-type location logging metadataAnnotationTable "
+    "metadataConfiguration metadataInventoryTable metadataJournalTable metadataTable metrics notification object-lock "
+    "ownershipControls part policy policyStatus publicAccessBlock renameObject replication requestPayment restore "
+    "retention select session tagging torrent uploadId uploads versioning versions website"
+)
+_MINIOS_SUBRESOURCES: Final = "events lambdaArn replication-check replication-metrics replication-reset-status"
+_SUBRESOURCES: Final = frozenset((*_AMAZONS_SUBRESOURCES.split(), *_MINIOS_SUBRESOURCES.split()))
+"""The query parameters that select an operation. If one were ignored, the answer would be that of another."""
 _UNSUPPORTED_HEADERS: Final = (
     "x-amz-copy-source-server-side-encryption",
     "x-amz-grant-",
     "x-amz-mfa",
     "x-amz-object-lock-event-hold",
-    "x-amz-server-side-encryption",
+    "x-amz-server-side-encryption-",
     "x-amz-website-redirect-location",
     "x-amz-write-offset-bytes",
 )
+_STORAGE_CLASSES: Final = (
+    "DEEP_ARCHIVE",
+    "GLACIER",
+    "GLACIER_IR",
+    "INTELLIGENT_TIERING",
+    "ONEZONE_IA",
+    "REDUCED_REDUNDANCY",
+    "STANDARD",
+    "STANDARD_IA",
+)
+"""The storage classes that promise no more than `STANDARD`, which is the class that every object gets."""
 _USUAL_VALUES: Final = {
-    "x-amz-acl": ("", "private", "bucket-owner-full-control"),
+    "x-amz-acl": ("", "private", "bucket-owner-full-control", "bucket-owner-read", PUBLIC_READ),
     "x-amz-object-lock-legal-hold": ("OFF",),
     "x-amz-object-ownership": ("BucketOwnerEnforced",),
-    "x-amz-storage-class": ("", "STANDARD"),
+    "x-amz-server-side-encryption": ("", ENCRYPTION),
+    "x-amz-server-side-encryption-bucket-key-enabled": ("false", "true"),
+    "x-amz-storage-class": ("", *_STORAGE_CLASSES),
     "x-amz-transition-default-minimum-object-size": ("all_storage_classes_128K",),
 }
-"""Headers of unsupported features, each with the values that are accepted because they match capsa's behaviour."""
+"""Headers of features that capsa has only in part, each with the values that match capsa's behaviour."""
 _COPYING: Final = {"PutObject": "CopyObject", "UploadPart": "UploadPartCopy"}
 _WITH_BODY: Final = frozenset(
     (
         "CompleteMultipartUpload",
         "CreateBucket",
         "DeleteObjects",
+        "PutBucketAcl",
         "PutBucketCors",
+        "PutBucketEncryption",
         "PutBucketLifecycleConfiguration",
+        "PutBucketPolicy",
         "PutBucketVersioning",
         "PutObject",
+        "PutObjectAcl",
         "PutObjectLockConfiguration",
         "PutObjectRetention",
         "PutObjectTagging",
@@ -67,14 +95,14 @@ class Level(Enum):
 
 
 class Call(Struct, frozen=True):
-    """An authenticated S3 request, with the view of the objects that its access key may reach."""
+    """An authorised S3 request, with the view of the objects that its access key may reach."""
 
     request: Request
     view: ObjectView
     uploads: Uploads
     forecasts: Forecasts
     signer: ChunkSigner | None
-    """The verifier for the body's chunk signatures; None for a presigned URL."""
+    """The verifier for the body's chunk signatures; None unless the request is signed in its header."""
 
     def body(self, algorithm: str = "") -> Body:
         """Return a reader for an uploaded object or part.
@@ -92,6 +120,12 @@ class Call(Struct, frozen=True):
         """
         return documents.parse(await Body(self.request, self.signer, sums=sums).read(), root)
 
+    async def is_public(self) -> bool:
+        """Whether the request addresses an object that its bucket's policy lets everybody read."""
+        await self.view.rules(self.request.bucket)
+        policy = await self.view.sight.policy_of(self.request.bucket)
+        return bool(self.request.key and policy and policy.allows_get(self.request.key))
+
 
 Handler: TypeAlias = Callable[[Call], Awaitable[Response]]
 
@@ -106,20 +140,29 @@ class Operation(Struct, frozen=True):
     selects: str
     """The query parameter that a request must have to match, such as `uploads`; empty if none is required."""
     parameters: frozenset[str]
-    """All query parameters that a matching request may have."""
+    """All query parameters that the handler uses."""
     handler: Handler
+
+    def matches(self, request: Request) -> bool:
+        """Whether a request with this operation's method and level asks for it, and for nothing more."""
+        if self.selects and self.selects not in request.query:
+            return False
+        return all(name in self.parameters or _can_be_ignored(name, self.method) for name in request.query)
 
     def name_for(self, request: Request) -> str:
         """Return the name of the operation that a matching request asks for. A header turns an upload into a copy."""
         return _COPYING.get(self.name, self.name) if "x-amz-copy-source" in request.headers else self.name
 
     async def run(self, call: Call) -> Response:
-        """Call the handler, unless the request has content, in its body or as a copy source, that would be ignored."""
+        """Call the handler, unless it would ignore the request's body, its copy source or its ACL."""
         request, name = call.request, self.name_for(call.request)
         if "x-amz-copy-source" in request.headers and self.name not in _COPYING:
             raise S3Error("InvalidRequest", f"This request is a {name}, which copies nothing. {ADDRESSING_HINT}")
         if name not in _WITH_BODY and request.may_have_body and not await Body(request, call.signer).is_empty():
             raise S3Error("UnexpectedContent", f"This request is a {name}, which can have no body.")
+        sets_public_acl = self.method in ("PUT", "POST") and request.headers.get("x-amz-acl") == PUBLIC_READ
+        if sets_public_acl and not await call.is_public():
+            raise not_implemented(f"the ACL {PUBLIC_READ}, except for objects that the bucket's policy makes public")
         return await self.handler(call)
 
 
@@ -131,11 +174,11 @@ class Operations(list[Operation]):
     ) -> Callable[[Handler], Handler]:
         """Return a decorator that registers the handler for an HTTP method on the S3 service, a bucket or an object.
 
-        `selects` is a query parameter that a request must have, and `parameters` are the others that it may have.
+        `selects` is a query parameter that a request must have, and `parameters` are the others that it uses.
         """
 
         def register(handler: Handler) -> Handler:
-            allowed = frozenset((selects, _OPERATION_NAME_PARAMETER, *parameters))
+            allowed = frozenset((selects, *parameters))
             self.append(Operation(name, method, level, selects, allowed, handler))
             return handler
 
@@ -147,19 +190,35 @@ class Table:
 
     def __init__(self, operations: Iterable[Operation]) -> None:
         self._operations: dict[tuple[str, Level], list[Operation]] = {}
+        self._parameters = set[str]()
         for one in operations:
             self._operations.setdefault((one.method, one.level), []).append(one)
+            self._parameters |= one.parameters
+
+    def is_meaningless(self, parameter: str, method: str) -> bool:
+        """Whether a query parameter has no effect on any request with this method."""
+        return parameter not in self._parameters and _can_be_ignored(parameter, method)
 
     def find(self, request: Request) -> Operation:
         """Return a request's operation; raise `NotImplemented` for an unsupported header or parameter."""
         for name, value in request.headers.items():
-            if name.startswith(_UNSUPPORTED_HEADERS) or value not in _USUAL_VALUES.get(name, (value,)):
+            if value not in _USUAL_VALUES.get(name, () if name.startswith(_UNSUPPORTED_HEADERS) else (value,)):
                 raise not_implemented(f"this use of the header {name}")
         if len(request.name.encode()) > PATH_SIZE_MAX + 1:
             raise S3Error("KeyTooLongError", f"A bucket and a key can have {PATH_SIZE_MAX:,} bytes together.")
         level = Level.OBJECT if request.key else Level.BUCKET if request.bucket else Level.SERVICE
         for one in self._operations.get((request.method, level), ()):
-            if one.parameters.issuperset(request.query) and (not one.selects or one.selects in request.query):
+            if one.matches(request):
                 return one
         asked = f" with {', '.join(name[:40] for name in list(request.query)[:5])}" if request.query else ""
         raise not_implemented(f"{request.method} of {'an' if request.key else 'a'} {level.name.lower()}{asked}")
+
+
+def _can_be_ignored(parameter: str, method: str) -> bool:
+    """Whether an operation may ignore a query parameter that it does not use.
+
+    A request that changes something may only have those that Amazon reserves for the client's own purposes.
+    """
+    if method in _READING:
+        return parameter not in _SUBRESOURCES
+    return parameter.lower().startswith("x-") and not parameter.lower().startswith("x-amz-")

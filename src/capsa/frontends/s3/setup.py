@@ -22,7 +22,7 @@ def is_bucket_name(name: str) -> bool:
 
 def lines_to_paste(key: AccessKey, endpoint: Endpoint) -> list[str]:
     """Return an access key's configuration for the AWS tools, restic and rclone, with example commands."""
-    place, trusted = key.folder or "BUCKET", str(endpoint.certificate or "")
+    place, trusted = next(iter(key.folders), "BUCKET"), str(endpoint.certificate or "")
     remote = "capsa-" + (re.sub(r"[^A-Za-z0-9_]+", "-", key.name).strip("-") or "key")
     # Debian 12's restic does not read RESTIC_CACERT, and its rclone fails if AWS_CA_BUNDLE is set.
     restic = f"restic --cacert {quote(trusted)}" if trusted else "restic"

@@ -1,7 +1,7 @@
-"""Authentication of S3 requests: Signature Version 4 in a header or a presigned URL, and Version 2 in a presigned URL.
+"""Authentication of S3 requests: Signature Version 4 in a header, and Version 4 or 2 in a presigned URL or a form.
 
 See AWS's "Authenticating Requests" and "Signing and authenticating REST requests". Version 2 is supported because boto3
-uses it for presigned URLs.
+uses it for presigned URLs and forms.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import re
 from base64 import b64encode
 from calendar import timegm
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from email.utils import parsedate_to_datetime
 from hashlib import sha256
 from typing import Final
@@ -39,10 +39,14 @@ _TIME: Final = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z", re.ASCII)
 _BLANKS: Final = re.compile(r"[ \t]{2,}|\t")
 _OF_VERSION_4: Final = ("Algorithm", "Credential", "Date", "Expires", "SignedHeaders", "Signature")
 _OF_VERSION_2: Final = ("AWSAccessKeyId", "Expires", "Signature")
+_FIELDS_OF_VERSION_4: Final = ("policy", "x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature")
+_FIELDS_OF_VERSION_2: Final = ("policy", "awsaccesskeyid", "signature")
 _SIGNED_BY_VERSION_2: Final = (
+    "acl",
     "cors",
     "location",
     "partNumber",
+    "policy",
     "tagging",
     "uploadId",
     "uploads",
@@ -71,7 +75,7 @@ class ChunkSigner:
         self._check(f"{ALGORITHM}-TRAILER\n{self._place}\n{self._previous}\n{digest}", signature)
 
     def _check(self, text: str, signature: str) -> None:
-        if not _is_signed(self._key, text, signature):
+        if not _is_signed_by_version_4(self._key, text, signature):
             raise S3Error("SignatureDoesNotMatch", "The signature of a chunk is wrong.")
         self._previous = signature
 
@@ -79,8 +83,10 @@ class ChunkSigner:
 class Signatures:
     """Verifies the signatures of S3 requests against the access keys, and rejects replayed writes."""
 
-    def __init__(self, keys: AccessKeys) -> None:
+    def __init__(self, keys: AccessKeys, is_meaningless: Callable[[str, str], bool]) -> None:
+        """Create the verifier. `is_meaningless` says whether a query parameter has no effect with an HTTP method."""
         self._keys = keys
+        self._is_meaningless = is_meaningless
         self._signing_keys: dict[tuple[str, str], bytes] = {}
         self._done: OrderedDict[int, float] = OrderedDict()
         """The arrival time of each recent successful write, by the hash of its signature, oldest first.
@@ -89,7 +95,7 @@ class Signatures:
         """
 
     def check(self, request: Request, now: float) -> tuple[AccessKey, ChunkSigner | None]:
-        """Authenticate a request, and return its access key and the verifier for its body's chunks.
+        """Authenticate a request that `is_signed`, and return its access key and the verifier for its body's chunks.
 
         For a presigned URL, there is no verifier. The signature's parameters are removed from the query, and the other
         `x-amz-*` parameters become headers.
@@ -97,12 +103,30 @@ class Signatures:
         if "authorization" in request.headers:
             return self._check_header(request, now)
         if "X-Amz-Algorithm" in request.query:
-            key = self._check_presigned_v4(request, now)
-        elif "AWSAccessKeyId" in request.query:
-            key = self._check_presigned_v2(request, now)
+            return self._check_presigned_v4(request, now), None
+        return self._check_presigned_v2(request, now), None
+
+    def check_form(self, fields: Mapping[str, str]) -> AccessKey:
+        """Verify that an access key has signed the policy in a form's fields, and return that key."""
+        is_version_4 = "x-amz-credential" in fields or "x-amz-signature" in fields
+        needed = _FIELDS_OF_VERSION_4 if is_version_4 else _FIELDS_OF_VERSION_2
+        if not any(name in fields for name in needed):
+            raise S3Error("AccessDenied", "This form has no signed policy before its file.")
+        if missing := [name for name in needed if not fields.get(name)]:
+            raise S3Error("InvalidArgument", f"The form needs a field called {missing[0]}, before its file.")
+        key = self._find(form_key_id(fields))
+        if is_version_4:
+            scope = fields["x-amz-credential"].partition("/")[2]
+            if fields["x-amz-algorithm"] != ALGORITHM or not _is_scope(scope, fields["x-amz-date"]):
+                raise S3Error("InvalidArgument", f"The form must be signed with {ALGORITHM}, for DAY/REGION/s3.")
+            is_right = _is_signed_by_version_4(
+                self._signing_key(key, scope), fields["policy"], fields["x-amz-signature"]
+            )
         else:
-            raise S3Error("AccessDenied", "This request is not signed. 'capsa access add' makes a key.")
-        return key, None
+            is_right = _is_signed_by_version_2(key, fields["policy"].encode(), fields["signature"])
+        if not is_right:
+            raise S3Error("SignatureDoesNotMatch", "The signature of this form's policy is wrong.")
+        return key
 
     def note_done(self, request: Request, came: float) -> None:
         """Remember the signature of a successful write, so that an eavesdropper cannot replay the request."""
@@ -151,7 +175,8 @@ class Signatures:
         if not now <= _whole(expires) <= now + LINK_SECONDS_MAX + SKEW_SECONDS:
             raise _expired()
         _move_query_to_headers(request, "content-type", "content-md5")
-        headers, query = request.headers, request.query
+        headers = request.headers
+        query = {name: value for name, value in request.query.items() if not self._is_meaningless(name, request.method)}
         if any(name not in _SIGNED_BY_VERSION_2 and not name.startswith("response-") for name in query):
             raise S3Error("AccessDenied", f"Such a link cannot sign these parameters. Please use {ALGORITHM}.")
         lines = [request.method, headers.get("content-md5", ""), headers.get("content-type", ""), expires]
@@ -159,7 +184,7 @@ class Signatures:
         path = (f"/{request.bucket}".encode() if request.is_virtual else b"") + request.raw_path
         parameters = "&".join(f"{name}={value}" if value else name for name, value in sorted(query.items()))
         text = "\n".join(lines).encode("latin-1") + b"\n" + path + (f"?{parameters}".encode() if query else b"")
-        if not hmac.compare_digest(b64encode(hmac.digest(key.secret.encode(), text, "sha1")), signature.encode()):
+        if not _is_signed_by_version_2(key, text, signature):
             raise S3Error("SignatureDoesNotMatch", "The signature of this link is wrong.")
         return key
 
@@ -168,7 +193,7 @@ class Signatures:
     ) -> tuple[AccessKey, ChunkSigner]:
         identifier, _, scope = given["Credential"].partition("/")
         key, signed = self._find(identifier), given["SignedHeaders"].split(";")
-        if scope[:9] != f"{stamp[:8]}/" or not scope.endswith("/s3/aws4_request") or len(scope) > _SCOPE_MAX:
+        if not _is_scope(scope, stamp):
             raise S3Error("AuthorizationHeaderMalformed", "The scope of the credential is not DAY/REGION/s3.")
         must = (name for name in request.headers if name.startswith("x-amz-") and name != "x-amz-content-sha256")
         if unsigned := next((name for name in ("host", *must) if name not in signed), None):
@@ -181,7 +206,9 @@ class Signatures:
         signing_key = self._signing_key(key, scope)
         for path in _paths(request):
             digest = sha256(b"%b\n%b\n%b" % (request.method.encode(), path, rest.encode("latin-1", "replace")))
-            if _is_signed(signing_key, f"{ALGORITHM}\n{stamp}\n{scope}\n{digest.hexdigest()}", given["Signature"]):
+            if _is_signed_by_version_4(
+                signing_key, f"{ALGORITHM}\n{stamp}\n{scope}\n{digest.hexdigest()}", given["Signature"]
+            ):
                 return key, ChunkSigner(signing_key, stamp, scope, given["Signature"])
         reason = f"The secret is wrong, or a proxy changed the path or one of the headers {', '.join(signed)}."
         raise S3Error("SignatureDoesNotMatch", reason)
@@ -204,6 +231,16 @@ class Signatures:
         return found
 
 
+def is_signed(request: Request) -> bool:
+    """Whether a request claims to have a signature in its header or its URL. Nothing is verified."""
+    return "authorization" in request.headers or "X-Amz-Algorithm" in request.query or "AWSAccessKeyId" in request.query
+
+
+def form_key_id(fields: Mapping[str, str]) -> str:
+    """Return the id of the access key that a form's fields name; empty if they name none. Nothing is verified."""
+    return fields.get("x-amz-credential", "").partition("/")[0] or fields.get("awsaccesskeyid", "")
+
+
 def claimed_key_id(request: Request) -> str:
     """Return the id of the access key that a request names; empty if it names none. Nothing is verified."""
     if "authorization" in request.headers:
@@ -222,8 +259,17 @@ def _paths(request: Request) -> Iterator[bytes]:
     yield quote(request.path).encode()
 
 
-def _is_signed(key: bytes, text: str, signature: str) -> bool:
+def _is_signed_by_version_4(key: bytes, text: str, signature: str) -> bool:
     return hmac.compare_digest(hmac.digest(key, text.encode(), "sha256").hex().encode(), signature.encode())
+
+
+def _is_signed_by_version_2(key: AccessKey, text: bytes, signature: str) -> bool:
+    return hmac.compare_digest(b64encode(hmac.digest(key.secret.encode(), text, "sha1")), signature.encode())
+
+
+def _is_scope(scope: str, stamp: str) -> bool:
+    """Whether the scope of a credential is that of S3, on the day of a signature's time."""
+    return scope[:9] == f"{stamp[:8]}/" and scope.endswith("/s3/aws4_request") and len(scope) <= _SCOPE_MAX
 
 
 def _replay_id(request: Request) -> int | None:

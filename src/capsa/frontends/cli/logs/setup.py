@@ -13,6 +13,7 @@ from typing import Final, TextIO
 
 from capsa.api.home.settings import HomeSettings
 from capsa.errors import UsageError, from_os_error
+from capsa.frontends.access_log import ACCESS_LOGGER
 from capsa.frontends.cli.logs.writer import LogFileHandler, LogStreamHandler, LogWriter
 from capsa.frontends.cli.output import conceal, printable, safe_line
 
@@ -32,7 +33,7 @@ def level_of_environment() -> str:
 
 
 def start_logging(settings: HomeSettings) -> None:
-    """Start logging to stderr, and to the log file if one is configured.
+    """Start logging to stderr, and to the log file and the access log if they are configured.
 
     Unless `CAPSA_LOG` sets a level, the file and the systemd journal get the level info. Otherwise stderr gets only
     warnings and errors, because it may be a terminal or be sent by mail.
@@ -45,10 +46,12 @@ def start_logging(settings: HomeSettings) -> None:
     stream.setLevel(named or ("INFO" if journal else "WARNING"))
     outlets: list[logging.Handler] = [stream]
     if settings.log_file:
-        file = _open(Path(settings.log_file), settings)
+        file = _open(Path(settings.log_file), settings, "Choose another with --log-file.")
         file.setFormatter(plain)
         file.setLevel(named or "INFO")
         outlets.append(file)
+    if settings.access_log:
+        _start_access_log(Path(settings.access_log), settings)
     root = logging.getLogger()
     writer = LogWriter(outlets)
     root.addHandler(writer)
@@ -59,20 +62,30 @@ def start_logging(settings: HomeSettings) -> None:
 
 def end_logging() -> None:
     """Flush the queued log messages, and close the log."""
-    root = logging.getLogger()
-    for handler in [each for each in root.handlers if isinstance(each, LogWriter)]:
-        root.removeHandler(handler)
-        handler.close()
-        logging.getLogger("capsa").setLevel(logging.NOTSET)
+    for logger in (ACCESS_LOGGER, logging.getLogger()):
+        for handler in [each for each in logger.handlers if isinstance(each, LogWriter)]:
+            logger.removeHandler(handler)
+            handler.close()
+            logging.getLogger("capsa").setLevel(logging.NOTSET)
 
 
-def _open(path: Path, settings: HomeSettings) -> LogFileHandler:
+def _start_access_log(path: Path, settings: HomeSettings) -> None:
+    if settings.log_file and path == Path(settings.log_file):
+        raise UsageError("access_log and log_file are the same file.", "Give each its own file in capsa.toml.")
+    file = _open(path, settings, "Choose another access_log in capsa.toml.")
+    file.setFormatter(AccessFormat())
+    ACCESS_LOGGER.setLevel(logging.INFO)
+    ACCESS_LOGGER.propagate = False
+    ACCESS_LOGGER.addHandler(LogWriter([file], keeps_repetitions=True))
+
+
+def _open(path: Path, settings: HomeSettings, remedy: str) -> LogFileHandler:
     size = FILE_SIZE if settings.log_size is None else settings.log_size
     files = FILES if settings.log_files is None else settings.log_files
     try:
         return LogFileHandler(path, maxBytes=size, backupCount=files - 1, encoding="utf-8", errors="backslashreplace")
     except OSError as error:
-        raise from_os_error(error, f"The log {path} cannot be written", "Choose another with --log-file.") from None
+        raise from_os_error(error, f"The log {path} cannot be written", remedy) from None
 
 
 def _is_journal(stream: TextIO) -> bool:
@@ -119,6 +132,13 @@ class JournalFormat(logging.Formatter):
         priority = next((number for level, number in _PRIORITIES if record.levelno >= level), 7)
         lines = (f"{record.name}: {text_of(record)}", *traceback_of(record).splitlines())
         return "\n".join(f"<{priority}>{line}" for line in lines)
+
+
+class AccessFormat(logging.Formatter):
+    """Passes on the lines of the access log. The log writer's own warning about missing lines becomes JSON too."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        return record.getMessage() if record.name == ACCESS_LOGGER.name else JsonFormat().format(record)
 
 
 class JsonFormat(logging.Formatter):

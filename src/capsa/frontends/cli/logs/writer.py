@@ -35,11 +35,14 @@ class LogWriter(logging.Handler):
         outlets: Sequence[logging.Handler],
         now: Callable[[], float] = time.monotonic,
         close_seconds: float = CLOSE_SECONDS,
+        *,
+        keeps_repetitions: bool = False,
     ) -> None:
         super().__init__(min(outlet.level for outlet in outlets))
         self._outlets = outlets
         self._now = now
         self._close_seconds = close_seconds
+        self._keeps_repetitions = keeps_repetitions
         self._repeats = RepeatLimiter()
         self._waiting = Queue[logging.LogRecord | None](_WAITING_MAX)
         self._lost = 0
@@ -72,7 +75,9 @@ class LogWriter(logging.Handler):
                 pass
             else:
                 ended = record is None
-                if record is not None and self._repeats.is_new(_formattable(record), self._now()):
+                if record is not None and (
+                    self._keeps_repetitions or self._repeats.is_new(_formattable(record), self._now())
+                ):
                     self._write(record)
             for summary in self._repeats.ended(float("inf") if ended else self._now()):
                 self._write(summary)

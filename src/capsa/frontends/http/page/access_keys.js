@@ -7,7 +7,18 @@ import { copyText } from "./invite_panel.js";
 
 const RIGHTS = { read: "Read files", add: "Add files", delete: "Rename and remove files" };
 
-export const describeKey = ({ can, folder, expires, shared }) => `can ${can.join(", ")} in ${folder ?? "all folders"}${shared ? " on all your hosts" : ""}${expires ? `, until ${day(expires)}` : ""}`;
+export function describeKey({ can, folders, expires, shared, last_used: lastUsed }) {
+  const rights = can.map((right) => (right === "public" ? "make objects public" : right)).join(", ");
+  const hosts = shared ? " on all your hosts" : "";
+  const end = expires ? `, until ${day(expires)}` : "";
+  const use = lastUsed ? `; last used here: ${day(lastUsed)}` : "";
+  return `can ${rights} in ${folders?.join(", ") ?? "all folders"}${hosts}${end}${use}`;
+}
+
+export function describePublic({ read, list }) {
+  const actions = [read && "download", list && "list"].filter(Boolean).join(" and ");
+  return `Everybody can ${actions} the files whose names begin like this, through S3 and without a key.`;
+}
 
 export async function makeKey() {
   const folder = field("folder", "The only folder that it can access", { required: true });

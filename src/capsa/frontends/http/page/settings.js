@@ -1,6 +1,6 @@
 // The settings of this computer, and the number of the owner's copies. Each change takes effect at once.
 
-import { describeKey, makeKey, removeKey } from "./access_keys.js";
+import { describeKey, describePublic, makeKey, removeKey } from "./access_keys.js";
 import { call } from "./api.js";
 import { askForm, button, empty, field, h, keepShowing, notify, notifyProblem } from "./dom.js";
 import { follow } from "./events.js";
@@ -33,10 +33,11 @@ export async function show(_place, main) {
     return undefined;
   }
   return keepShowing(main, EVERY_MS, async () => {
-    const [now, copies, router, { keys }] = await Promise.all(["/settings", "/settings/copies", "/router", "/settings/keys"].map((path) => call("GET", path)));
+    const [now, copies, router, { keys, public: prefixes }] = await Promise.all(["/settings", "/settings/copies", "/router", "/settings/keys"].map((path) => call("GET", path)));
     return h("div", { class: "column" }, h("h1", {}, title), space(now, copies), line(now, router), automaticPause(now), alerts(now), computer(now),
       group("Access keys", keys.map((key) => row(key.name, describeKey(key), act("Remove …", () => removeKey(key), { look: "plain", "aria-label": `Remove … ${key.name}` }))),
-        row("A new key", "Lets another program, such as restic or a file manager, use a folder.", act("Make a key …", makeKey))));
+        row("A new key", "Lets another program, such as restic or a file manager, use a folder.", act("Make a key …", makeKey))),
+      prefixes?.length > 0 && group("Public files", prefixes.map((prefix) => row(prefix.public, describePublic(prefix)))));
   });
 }
 

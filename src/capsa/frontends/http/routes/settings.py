@@ -21,6 +21,7 @@ from capsa.api.desktop.preferences import NewPreferences, Preferences, change_pr
 from capsa.api.health.alerts import send_test
 from capsa.api.members.choices import CopyPolicy
 from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
+from capsa.api.view.public import PublicPrefix, list_public_prefixes
 from capsa.api.view.shared_keys import describe_unconfirmed, list_shared_keys, remove_shared_key
 from capsa.api.web.endpoint import saved_address
 from capsa.core.access import AccessKey, KeyFacts, Right
@@ -83,9 +84,11 @@ class Unattended(Confidential, frozen=True):
 
 
 class ProgramKeys(Struct, frozen=True):
-    """The access keys for S3, WebDAV and HTTP clients, the oldest first."""
+    """The access keys for S3, WebDAV and HTTP clients, the oldest first, and what needs no key."""
 
     keys: tuple[KeyFacts, ...]
+    public: tuple[PublicPrefix, ...] | None
+    """What everybody can read through S3, or null if that cannot be looked up now."""
 
 
 class WantedKey(Struct, frozen=True):
@@ -96,7 +99,7 @@ class WantedKey(Struct, frozen=True):
     folder: str | None
     """The folder to which the access key is limited, or null for all folders."""
     can: frozenset[Right]
-    """The permissions of the access key. The permission `lock` cannot be granted here."""
+    """The permissions of the access key. The permissions `lock` and `public` cannot be granted here."""
 
 
 class MadeKey(KeyFacts, frozen=True):
@@ -175,11 +178,14 @@ async def forbid_node_to_unlock(call: Call) -> None:
 
 @routes.add("GET", f"{_SETTINGS}/keys", local=True)
 async def list_program_keys(call: Call) -> ProgramKeys:
-    """List the access keys. The shared keys are left out while your keys are locked."""
-    keys = AccessKeys(call.root).all()
+    """List the access keys, and the public objects. While your keys are locked, only the local keys are listed."""
+    known = AccessKeys(call.root)
+    keys, public = known.all(), None
     with suppress(LockedError):
-        keys += await find_shared_keys(await call.connection())
-    return ProgramKeys(tuple(map(KeyFacts.of, keys)))
+        keys += await find_shared_keys(connection := await call.connection())
+        with suppress_and_log(CapsaError, reason="The response says that it is unknown what is public."):
+            public = tuple(await list_public_prefixes(connection))
+    return ProgramKeys(tuple(KeyFacts.of(key, known.last_use(key)) for key in keys), public)
 
 
 @routes.add("POST", f"{_SETTINGS}/keys", status=201, local=True)
@@ -188,11 +194,12 @@ async def make_program_key(call: Call, body: WantedKey) -> MadeKey:
 
     If its folder overlaps a backup, the request is refused, or the response has `warnings`.
     """
-    if not body.can or Right.LOCK in body.can:
+    if not body.can or body.can & {Right.LOCK, Right.PUBLIC}:
         raise UsageError("An access key needs at least one permission: to read, to add or to remove files.")
     # The owner's keys must be unlocked, because an access key can read files that the passphrase protects.
     connection = await call.connection()
-    key = new_access_key(body.name, body.folder, body.can, now=connection.clock.now(), entropy=connection.entropy)
+    folders = None if body.folder is None else [body.folder]
+    key = new_access_key(body.name, folders, body.can, now=connection.clock.now(), entropy=connection.entropy)
     warnings = await add_access_key(connection, key)
     s3, dav = (saved_address(call.root, frontend) or None for frontend in ("s3", "dav"))
     return MadeKey(**asdict(KeyFacts.of(key)), secret=key.secret, s3=s3, dav=dav, warnings=tuple(warnings))

@@ -38,7 +38,7 @@ from capsa.testing.swarm.servers.plans import LifecycleEvent
 from capsa.testing.swarm.servers.programs import Programs, in_one_piece
 from capsa.testing.swarm.violations import Invariant, violated
 
-KEY: Final = AccessKey("logs", LOCAL_ID_PREFIX + "LOGS", "secret", "", frozenset(Right), longest_lock=30 * DAY_SECONDS)
+KEY: Final = AccessKey("logs", LOCAL_ID_PREFIX + "LOGS", "secret", (), frozenset(Right), longest_lock=30 * DAY_SECONDS)
 _KEYS: Final = (f"{PREFIX}a", f"{PREFIX}a", f"{PREFIX}b", "other")
 _CLOCK_ERRORS_SECONDS: Final = (3000, 36_000, 3 * DAY_SECONDS, 400 * DAY_SECONDS)
 """The choices for how wrong a clock is. The other servers still confirm a clock with the first of these errors."""

@@ -33,7 +33,7 @@ from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.members import Content
 
 BUCKET: Final = "quorum"
-_KEY: Final = AccessKey("app", LOCAL_ID_PREFIX + "APP", "secret", BUCKET, frozenset(Right))
+_KEY: Final = AccessKey("app", LOCAL_ID_PREFIX + "APP", "secret", (BUCKET,), frozenset(Right))
 _FIRST_PART_SIZE: Final = 70_000
 _SHOWN_MAX: Final = 12
 _PAUSE_SECONDS: Final = 0.0001

@@ -17,7 +17,7 @@ from capsa.errors import IncompleteError
 from capsa.testing.swarm.servers.cluster import Servers
 from capsa.testing.swarm.violations import Invariant, violated
 
-_KEY: Final = AccessKey("app", SHARED_ID_PREFIX + "APP", "secret", "", frozenset((Right.READ,)))
+_KEY: Final = AccessKey("app", SHARED_ID_PREFIX + "APP", "secret", (), frozenset((Right.READ,)), is_shared=True)
 
 
 class SharedKeyTrial:

@@ -34,7 +34,7 @@ from capsa.testing.world.sources import START
 
 PATHS: Final = tuple(f"files/kanarie {number}" for number in range(5))
 OBJECTS: Final = tuple(f"objects/kanarie {number}" for number in range(3))
-_ACCESS_KEY: Final = AccessKey("program", "P", "secret", "objects", frozenset(Right))
+_ACCESS_KEY: Final = AccessKey("program", "P", "secret", ("objects",), frozenset(Right))
 _MODIFIED: Final = datetime.fromtimestamp(START, UTC)
 
 

@@ -1,0 +1,50 @@
+"""Read and change the policies of buckets in the owner's catalog (`capsa.core.public.notes`)."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.commit.recorder import CatalogTransaction, Recorder
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import UnionCursor
+from capsa.core.public.notes import FOLDER, newest_note, read_policy, write_policy
+from capsa.core.public.policy import Policy
+
+
+async def read_policies(contents: CurrentContents, bucket_path: str | None = None) -> list[Policy]:
+    """Return the policies that are in force, sorted by bucket; or only that of the bucket with the given path."""
+    paths = PathRange.under(FOLDER) if bucket_path is None else PathRange.only(FOLDER + bucket_path)
+    cursor, policies = UnionCursor(contents.roots.values(), paths), []
+    while (found := await contents.drive(cursor.next_entries())) is not None:
+        path, entries = found
+        if (note := newest_note(entries)) is not None:
+            bucket = await contents.look_up(path.removeprefix(FOLDER))
+            if (policy := read_policy(note, bucket)) is not None:
+                policies.append(policy)
+    return policies
+
+
+async def record_policy(
+    recorder: Recorder, bucket_path: str, policy: Policy, check: Callable[[CurrentContents], Awaitable[None]]
+) -> None:
+    """Commit a bucket's new policy. `check` gets the locked catalog, and may raise an error to refuse the policy."""
+
+    async def add(transaction: CatalogTransaction) -> None:
+        await check(transaction.before)
+        # Notes stay for ever, and many applications set the same policy whenever they start.
+        if await read_policies(transaction.before, bucket_path) != [policy]:
+            transaction.entries.append(write_policy(bucket_path, policy, transaction.next_dot, transaction.lamport))
+        await transaction.publish()
+
+    await recorder.transact(add)
+
+
+async def record_policy_removal(recorder: Recorder, bucket_path: str) -> None:
+    """Commit that a bucket has no policy. This is written even if none is known, since another host may have one."""
+
+    async def add(transaction: CatalogTransaction) -> None:
+        transaction.entries.append(write_policy(bucket_path, None, transaction.next_dot, transaction.lamport))
+        await transaction.publish()
+
+    await recorder.transact(add)

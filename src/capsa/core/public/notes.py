@@ -1,0 +1,66 @@
+"""How the catalog stores bucket policies.
+
+Each change of a bucket's policy is a note (`capsa.core.catalog.notes`) in a reserved folder, and the newest counts.
+A policy is kept apart from the bucket's other settings, because notes are never copied, moved or restored, and because
+a concurrent change of another setting must not undo its removal.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from typing import Final
+
+from capsa.core.catalog.entries import Dot, RemovalEntry, StoredEntry
+from capsa.core.catalog.notes import make_note
+from capsa.core.catalog.removals import Note, notes_in
+from capsa.core.catalog.view import PathView
+from capsa.core.files.exact_names import name_of_path
+from capsa.core.files.pages import Kind
+from capsa.core.public.policy import Policy, PolicyError, parse_policy
+
+FOLDER: Final = ".capsa-policies/"
+_MARK: Final = b"bpol"
+
+
+def write_policy(bucket_path: str, policy: Policy | None, dot: Dot, lamport: int) -> RemovalEntry:
+    """Return the catalog entry that sets a bucket's policy, or removes it if `policy` is None."""
+    return make_note(FOLDER + bucket_path, _MARK, b"" if policy is None else policy.text.encode(), dot, lamport)
+
+
+def newest_note(entries: Iterable[StoredEntry]) -> Note | None:
+    """Return the note that counts among the entries at a policy's path. Of two concurrent notes, a removal wins."""
+    notes = (note for note in notes_in(entries) if note.mark == _MARK)
+    return max(notes, key=lambda note: (note.lamport, not note.content, note.dot, note.content), default=None)
+
+
+def read_policy(note: Note, bucket: PathView) -> Policy | None:
+    """Return the policy that a note has set, given the whole history of its bucket's own entry; None if there is none.
+
+    A policy ends for good when its bucket is removed, moved or hidden in any way, so that neither a restored bucket nor
+    a new folder with the same name is public. A policy that this release does not understand allows nothing.
+    """
+    if not note.content or not _has_existed_since(bucket, note.lamport):
+        return None
+    try:
+        return parse_policy(name_of_path(bucket.path) or bucket.path, note.content.decode())
+    except PolicyError, UnicodeDecodeError:
+        return None
+
+
+def _has_existed_since(bucket: PathView, lamport: int) -> bool:
+    """Whether a bucket has had an entry without a break, from the given Lamport time until now.
+
+    A change of its settings removes one entry and adds the next at the same Lamport time, which is no break.
+    """
+    if bucket.current is None or bucket.current.kind is not Kind.FOLDER:
+        return False
+    if any(marker.lamport >= lamport for marker in (*bucket.markers, *bucket.removed_markers)):
+        return False
+    # The removals are sorted newest first, so the earliest removal of each entry is kept.
+    removed_at = {dot: removal.lamport for removal in bucket.removals for dot in removal.removed}
+    covered_until: float = lamport
+    for entry in sorted((*bucket.versions, *bucket.removed), key=lambda one: one.lamport):
+        if entry.kind is Kind.FOLDER and entry.lamport <= covered_until:
+            covered_until = max(covered_until, removed_at.get(entry.dot, math.inf))
+    return covered_until == math.inf
