@@ -32,6 +32,13 @@ def test_vectors():
     assert read_key(OWNER, ENTRY.key, [ENTRY]) == SharedKey(KEY, is_removed=False)
 
 
+def test_an_imported_key_with_several_folders_is_frozen():
+    key, nonce = key_of(**VECTORS["imported"]["key"]), bytes.fromhex(VECTORS["nonce"])
+    entry = read_entry(bytes.fromhex(VECTORS["imported"]["entry"]))
+    assert write_key(OWNER, key, nonce, entry.dot, entry.lamport) == entry
+    assert read_key(OWNER, entry.key, [entry]) == SharedKey(key, is_removed=False)
+
+
 @pytest.mark.parametrize("entries", [[ENTRY, REMOVAL], [REMOVAL, ENTRY], [ENTRY, REMOVAL, ENTRY]])
 def test_a_removal_counts_although_the_key_is_newer(entries):
     assert ENTRY.lamport > REMOVAL.lamport

@@ -8,7 +8,9 @@ from functools import partial
 import pytest
 from botocore.exceptions import ClientError
 
+from tests.frontends.cli.inprocess import run
 from tests.frontends.s3.conftest import ALL, Bucket, Program, far_from_aws, refused, up
+from tests.frontends.s3.policies import PUBLISHER, publish
 from tests.frontends.s3.uploads import FIRST, Upload
 from tests.homes import stop_all
 from tests.releases.capsas import PREVIOUS, TODAY, released, until
@@ -82,7 +84,7 @@ def test_the_s3_server_of_the_previous_release_serves_objects_with_tags_in_a_buc
 
 
 @pytest.mark.big
-def test_lifecycle_rules_wait_for_the_upgrade_of_a_computer_that_would_drop_them(tmp_path):
+def test_lifecycle_rules_policies_and_new_keys_wait_for_the_upgrade_of_a_computer_that_would_misread_them(tmp_path):
     network = Network(tmp_path)
     rules = [{"ID": "old", "Status": "Enabled", "Filter": {}, "Expiration": {"Days": 1}}]
     with far_from_aws():
@@ -93,7 +95,18 @@ def test_lifecycle_rules_wait_for_the_upgrade_of_a_computer_that_would_drop_them
             network.ask("laptop", "recover", network.ask("ann", "card")["card"], "--phrase-file", tmp_path / "phrase")
             network.nodes["laptop"] = up(tmp_path / "laptop")
             network.meet()
-            bucket = Program(tmp_path / "laptop", network.nodes["laptop"].s3, "--all-folders", *ALL).bucket()
+            publisher = Program(tmp_path / "laptop", network.nodes["laptop"].s3, "--all-folders", *PUBLISHER)
+            bucket = publisher.bucket()
+            (tmp_path / "key").write_text("old-app\nold-secret\n")
+            new_kinds = (
+                ("--all-folders", "--import", str(tmp_path / "key")),
+                ("--all-folders", *PUBLISHER),
+                ("--folder", "a", "--folder", "b"),
+            )
+
+            def add_keys(name, *options):
+                adding = ("access", "add", *options)
+                return [run(tmp_path / name, *adding, f"key {n}", *kind).code for n, kind in enumerate(new_kinds)]
 
             def try_to_set_rules():
                 bucket.put_bucket_lifecycle_configuration(LifecycleConfiguration={"Rules": rules})
@@ -105,10 +118,16 @@ def test_lifecycle_rules_wait_for_the_upgrade_of_a_computer_that_would_drop_them
 
             with refused("InvalidRequest"):
                 try_to_set_rules()
+            with refused("InvalidRequest"):
+                publish(bucket)
+            assert add_keys("laptop", "--shared") == [7, 7, 7]
+            assert all(add_keys("ann")[1:]), "the running node of the previous release would misread a local key"
             stop_all([network.nodes.pop("ann")])
             network.capsas["ann"] = TODAY
             network.up("ann")
             until(are_accepted, "the news of the upgrade")
             assert bucket.get_bucket_lifecycle_configuration()["Rules"] == rules
+            publish(bucket)
+            assert add_keys("laptop", "--shared") == [0, 0, 0]
         finally:
             stop_all(list(network.nodes.values()))

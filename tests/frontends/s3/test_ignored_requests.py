@@ -9,6 +9,7 @@ import pytest
 import capsa
 from tests.frontends.cli.inprocess import run_well
 from tests.frontends.s3.conftest import ALL, Program, code_of, refused, up
+from tests.walks.pages import example
 
 pytestmark = [pytest.mark.steady, pytest.mark.safety]
 
@@ -66,7 +67,7 @@ def test_a_bucket_that_is_made_later_makes_only_changes_under_its_host_name_ambi
 
 def test_the_setting_that_the_refusal_names_makes_both_kinds_of_host_name_work(tmp_path):
     capsa.create_home(home := tmp_path / "ann", name="Ann", copies=0)
-    (home / "capsa.toml").write_text('http_hosts = ["s3.example.net", "films.example.net"]\n')
+    (home / "capsa.toml").write_text(example("buckets in host names").replace("]", ', "films.example.net"]'))
     with up(home) as node:
         program = Program(home, node.s3, "--all-folders", *ALL)
         for name in ("films", "logs"):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from base64 import b64encode
 from typing import Final
 
 from capsa.core.catalog.entries import Dot
@@ -15,11 +16,15 @@ from capsa.core.lifecycle.ages import Ages, Timeline
 from capsa.core.lifecycle.descriptions import describe_rule
 from capsa.core.lifecycle.expiry import Lifecycle
 from capsa.core.lifecycle.marks import DayMark, MergeMark, StartMark, read_marks
+from capsa.core.public.policy import parse_policy
 from capsa.frontends.s3 import cors, documents, lifecycle, tags
 from capsa.frontends.s3.bodies import Body
+from capsa.frontends.s3.form_policies import parse_form_policy
+from capsa.frontends.s3.forms import Form
 from capsa.frontends.s3.messages import Request
 from tests.core.catalog.samples import LAPTOP, version
 from tests.core.lifecycle.samples import at, head, timeline, uploaded, view_of
+from tests.frontends.s3.policies import download_policy
 from tests.fuzz.target import Target
 from tests.fuzz.targets.notes import vectors_of
 
@@ -34,6 +39,14 @@ _LIFECYCLE: Final = (
     b"<ObjectSizeLessThan>9</ObjectSizeLessThan></And></Filter><Expiration><Date>2030-01-01T00:00:00Z</Date>"
     b"</Expiration></Rule><Rule><Status>Disabled</Status><Prefix/><NoncurrentVersionExpiration>"
     b"<NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule></L>"
+)
+_FORM: Final = (
+    b'--e\r\nContent-Disposition: form-data; name="key"\r\n\r\nk\r\n'
+    b'--e\r\nContent-Disposition: form-data; name="file"; filename="a"\r\n\r\nhello\r\n--e--\r\n'
+)
+_FORM_POLICY: Final = (
+    b'{"expiration":"2036-01-31T00:00:00Z","conditions":[{"key":"a"},["starts-with","$key",""],'
+    b'["content-length-range",0,9]]}'
 )
 _HEADERS: Final = [
     (b"x-amz-content-sha256", b"STREAMING-UNSIGNED-PAYLOAD-TRAILER"),
@@ -98,7 +111,42 @@ def _day_mark(data):
     assert Ages(marks, view_of(uploaded(1))).after_days(uploaded(1), 1) >= at(3)
 
 
+def _form(data):
+    """However it is cut on the way, a form gives the same fields and the same file."""
+
+    async def read(step):
+        pieces = [data[start : start + step] for start in range(0, len(data), step)] or [b""]
+
+        async def receive():
+            return {"type": "http.request", "body": pieces.pop(0), "more_body": bool(pieces)}
+
+        headers = [(b"content-type", b"multipart/form-data; boundary=e")]
+        form = Form(
+            Request({"method": "POST", "raw_path": b"/b", "query_string": b"", "headers": headers}, receive, ())
+        )
+        await form.read_fields()
+        form.allowed_sizes, content = range(len(data) + 1), b""
+        while (message := await form.receive_file()).get("more_body"):
+            content += message["body"]
+        return form.fields, form.filename, content
+
+    assert asyncio.run(read(len(data) % 7 + 1)) == asyncio.run(read(len(data) + 1))
+
+
+def _form_policy(data):
+    parse_form_policy(b64encode(data).decode()).check({"key": "a"}, 0)
+
+
+def _bucket_policy(data):
+    """No policy makes anything public unless it allows something to everybody."""
+    policy = parse_policy("site", data.decode(errors="replace"))
+    assert not policy.prefixes or "*" in policy.text or "\\u" in policy.text
+
+
 TARGETS: Final = [
+    Target("form of S3", _form, lambda: [_FORM], 300),
+    Target("policy of a form", _form_policy, lambda: [_FORM_POLICY], 500),
+    Target("bucket policy", _bucket_policy, lambda: [download_policy("site", "a", listable=True).encode()], 500),
     Target(
         "tags in a header",
         lambda data: tags.tags_to_keep(_request(b"x-amz-tagging", data)),

@@ -1,0 +1,55 @@
+"""Bucket policies on computers without a quorum, which may be apart or lost."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.api.view.public import remove_policy, set_policy
+from capsa.api.view.top_folders import change_rules
+from capsa.client.bucket_policies import read_policies
+from capsa.core.catalog.labels import Versioning
+from capsa.core.public.policy import parse_policy
+from tests.frontends.s3.policies import download_policy
+from tests.scenarios.programs import in_street
+
+POLICY = parse_policy("b", download_policy("b"))
+
+
+async def publish(program):
+    await set_policy(await program.view(), POLICY)
+
+
+async def withdraw(program):
+    await remove_policy(await program.view(), "b")
+
+
+async def policies(program):
+    return await read_policies(await program.connection.contents())
+
+
+async def change_versioning_twice(program):
+    for versioning in (Versioning.ENABLED, Versioning.SUSPENDED):
+        await change_rules(await program.view(), "b", lambda rules, new=versioning: replace(rules, versioning=new))
+
+
+@pytest.mark.safety
+@pytest.mark.parametrize("other_work", [change_versioning_twice, publish])
+def test_a_computer_that_has_missed_the_removal_of_a_policy_does_not_bring_it_back(tmp_path, other_work):
+    async def main(street):
+        await street.add_computer("laptop")
+        await street.run("ann", publish)
+        await asyncio.sleep(60)
+        assert await street.run("laptop", policies) == [POLICY]
+        street.world.network.partition(["ann", "bob"], ["laptop", "cat"])
+        await asyncio.sleep(60)
+        await street.run("ann", withdraw)
+        await street.run("laptop", other_work)
+        assert await street.run("laptop", policies) == [POLICY]
+        street.world.network.heal()
+        await asyncio.sleep(300)
+        assert [await street.run(name, policies) for name in ("ann", "laptop")] == [[], []]
+
+    in_street(tmp_path, main)
