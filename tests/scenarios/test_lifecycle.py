@@ -113,7 +113,7 @@ def test_an_upload_after_the_first_rule_does_not_expire_early_if_its_hosts_clock
 def test_a_key_for_a_subfolder_cannot_set_a_rule_and_leaves_no_mark_in_the_catalog(tmp_path):
     @run_in_store(tmp_path, "a", servers="")
     async def _(store):
-        store.programs = Programs(store, Counter(), dataclasses.replace(KEY, folder="b/logs"))
+        store.programs = Programs(store, Counter(), dataclasses.replace(KEY, folders=("b/logs",)))
         with pytest.raises(DeniedError):
             await store.set_rules(TWO_DAYS)
         assert await store.ask("a", lambda view: find_marks(view.sight.contents)) == []

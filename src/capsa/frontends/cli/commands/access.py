@@ -32,7 +32,7 @@ from capsa.api.view.public import PublicPrefix, list_public_prefixes
 from capsa.api.view.shared_keys import Spread, add_shared_key, describe_unconfirmed, list_shared_keys, remove_shared_key
 from capsa.core.access import AccessKey, KeyFacts, Right, parse_rights
 from capsa.core.text.quantities import show_seconds
-from capsa.core.text.times import show_deadline
+from capsa.core.text.times import show_deadline, show_moment
 from capsa.errors import CapsaError, LockedError, NotFoundError
 from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.homes import home_root
@@ -219,7 +219,7 @@ async def _list(home: DataDirectory, screen: Screen) -> None:
     for key in (found := [*keys.all(), *in_catalog.keys]):
         last_use = keys.last_use(key)
         screen.document(asdict(KeyFacts.of(key, last_use)))
-        use = f"last used here about {show_deadline(last_use)}" if last_use else "no use recorded here"
+        use = f"last used here about {show_moment(last_use)}" if last_use else "no use recorded here"
         screen.result(f"{key.id}  {key.name}: {_allowed(key, now)}; {use}")
         if key.is_shared and keys.is_noted(key.id):
             screen.warn(
