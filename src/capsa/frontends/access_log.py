@@ -43,4 +43,4 @@ def log_request(scope: Scope, *, frontend: str, operation: str, status: str, sen
         "seconds": round(seconds, 4),
     }
     # JSON in ASCII escapes every character with which a name could end the line or control a terminal.
-    ACCESS_LOGGER.info(json.dumps(line))
+    ACCESS_LOGGER.info("%s", json.dumps(line))
