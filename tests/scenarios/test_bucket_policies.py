@@ -12,6 +12,7 @@ from capsa.api.view.top_folders import change_rules
 from capsa.client.bucket_policies import read_policies
 from capsa.core.catalog.labels import Versioning
 from capsa.core.public.policy import parse_policy
+from capsa.errors import UnreachableError
 from tests.frontends.s3.policies import download_policy
 from tests.scenarios.programs import in_street
 
@@ -51,5 +52,21 @@ def test_a_computer_that_has_missed_the_removal_of_a_policy_does_not_bring_it_ba
         street.world.network.heal()
         await asyncio.sleep(300)
         assert [await street.run(name, policies) for name in ("ann", "laptop")] == [[], []]
+
+    in_street(tmp_path, main)
+
+
+@pytest.mark.safety
+def test_a_removal_that_no_other_computer_has_takes_effect_here_but_is_not_acknowledged(tmp_path):
+    async def withdraw_alone(program):
+        with pytest.raises(UnreachableError, match="private on this computer"):
+            await withdraw(program)
+
+    async def main(street):
+        await street.run("ann", publish)
+        street.world.network.partition(["ann"], ["bob", "cat"])
+        await asyncio.sleep(60)
+        await street.run("ann", withdraw_alone)
+        assert await street.run("ann", policies) == []
 
     in_street(tmp_path, main)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.reserved_folders import check_folder_readable
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor
@@ -25,6 +26,11 @@ async def read_policies(contents: CurrentContents, bucket_path: str | None = Non
     return policies
 
 
+async def check_policies_readable(contents: CurrentContents) -> None:
+    """Raise `IncompleteError` if an unreadable page of another host's catalog may contain a change of a policy."""
+    await check_folder_readable(contents, FOLDER, "Bucket policies cannot be checked now")
+
+
 async def record_policy(
     recorder: Recorder, bucket_path: str, policy: Policy, check: Callable[[CurrentContents], Awaitable[None]]
 ) -> None:
@@ -35,16 +41,19 @@ async def record_policy(
         # Notes stay for ever, and many applications set the same policy whenever they start.
         if await read_policies(transaction.before, bucket_path) != [policy]:
             transaction.entries.append(write_policy(bucket_path, policy, transaction.next_dot, transaction.lamport))
-        await transaction.publish()
+        await transaction.publish(needs_holder=True)
 
     await recorder.transact(add)
 
 
-async def record_policy_removal(recorder: Recorder, bucket_path: str) -> None:
-    """Commit that a bucket has no policy. This is written even if none is known, since another host may have one."""
+async def record_policy_removal(recorder: Recorder, bucket_path: str, *, needs_holder: bool) -> None:
+    """Commit that a bucket has no policy. This is written even if none is known, since another host may have one.
+
+    With `needs_holder`, nothing is committed unless another computer or a target gets it; `NoHolderError` says so.
+    """
 
     async def add(transaction: CatalogTransaction) -> None:
         transaction.entries.append(write_policy(bucket_path, None, transaction.next_dot, transaction.lamport))
-        await transaction.publish()
+        await transaction.publish(needs_holder=needs_holder)
 
     await recorder.transact(add)

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
-
 from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.reserved_folders import check_folder_readable
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.client.link import ControlClient
 from capsa.core.access import AccessKey
-from capsa.core.catalog.gaps import incomplete
-from capsa.core.catalog.pages import PageRef, Steps
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor
 from capsa.core.control.catalog import SyncWithMembers
-from capsa.core.ids import BlockId
 from capsa.core.shared_keys import FOLDER, NONCE_SIZE, SharedKey, read_key, write_key, write_removal
 from capsa.errors import RefusedError
 from capsa.runtime import Entropy
@@ -29,36 +25,9 @@ async def read_shared_keys(contents: CurrentContents, identifier: str | None = N
     return sorted(found, key=lambda one: (one.key.created, one.key.id))
 
 
-async def check_removals_readable(contents: CurrentContents, folder: str = FOLDER) -> None:
-    """Raise `IncompleteError` if an unreadable page of another host's catalog may contain the removal of a key.
-
-    With another reserved `folder`, the check is for the notes there, such as the policies of buckets.
-
-    A revoked host is left out once every node has said that it lacks the page, so that replacing a lost host ends the
-    outage.
-    """
-    for device, gap in contents.open_gaps().items():
-        if device in contents.newest:
-            root = contents.root_of(contents.newest[device])
-            if await contents.drive(_needs_any(_visit_folder(root, folder), contents.missing_pages)):
-                raise incomplete([gap], "Shared access keys cannot be checked now")
-
-
-def _visit_folder(root: PageRef | None, folder: str) -> Steps[None]:
-    cursor = UnionCursor([root], PathRange.under(folder))
-    while (yield from cursor.next_entries()) is not None:
-        pass
-
-
-def _needs_any[T](steps: Steps[T], pages: Container[BlockId]) -> Steps[bool]:
-    """Run an operation on a tree until it asks for one of the given pages; return whether it did."""
-    try:
-        wanted = next(steps)
-        while wanted.id not in pages:
-            wanted = steps.send((yield wanted))
-    except StopIteration:
-        return False
-    return True
+async def check_removals_readable(contents: CurrentContents) -> None:
+    """Raise `IncompleteError` if an unreadable page of another host's catalog may contain the removal of a key."""
+    await check_folder_readable(contents, FOLDER, "Shared access keys cannot be checked now")
 
 
 async def record_key(recorder: Recorder, key: AccessKey, entropy: Entropy) -> None:

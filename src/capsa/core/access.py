@@ -168,6 +168,19 @@ class KeyFacts(Struct, frozen=True):
         )
 
 
+def split_folders(folders: tuple[str, ...]) -> tuple[str, tuple[str, ...]]:
+    """Return a key's folders as they are stored: the first one, which is empty for all folders, and the others.
+
+    A release that knows only the first field then grants less than the key allows, and never more.
+    """
+    return (folders[0], folders[1:]) if folders else ("", ())
+
+
+def join_folders(first: str, further: tuple[str, ...]) -> tuple[str, ...]:
+    """Return a key's folders from the two fields of `split_folders`."""
+    return (first, *further) if first else ()
+
+
 def may_be_shared_id(identifier: str) -> bool:
     """Whether a shared access key could have this id, so that the catalog must be asked for it."""
     return ID_PATTERN.fullmatch(identifier) is not None and not identifier.startswith(LOCAL_ID_PREFIX)

@@ -14,7 +14,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from msgspec import Struct
 
-from capsa.core.access import AccessKey, Right
+from capsa.core.access import AccessKey, Right, join_folders, split_folders
 from capsa.core.catalog.entries import Count, Dot, RemovalEntry, StoredEntry
 from capsa.core.catalog.notes import make_note
 from capsa.core.catalog.removals import notes_in
@@ -56,8 +56,8 @@ class SharedKey(Struct, frozen=True):
 def write_key(owner: OwnerKeys, key: AccessKey, nonce: bytes, dot: Dot, lamport: int) -> RemovalEntry:
     """Return the catalog entry that adds a shared access key. The nonce must be random."""
     rights = tuple(sorted(key.rights))
-    first, *further = key.folders or ("",)
-    record = _Record(key.name, key.secret, first, rights, key.created, key.expires, key.longest_lock, tuple(further))
+    first, further = split_folders(key.folders)
+    record = _Record(key.name, key.secret, first, rights, key.created, key.expires, key.longest_lock, further)
     sealed = nonce + _cipher(owner).encrypt(nonce, encode(without_added(record, 1)), _aad(key.id))
     return make_note(FOLDER + key.id, _KEY_MARK, sealed, dot, lamport)
 
@@ -90,7 +90,7 @@ def _open(owner: OwnerKeys, identifier: str, sealed: bytes) -> AccessKey | None:
         name=record.name,
         id=identifier,
         secret=record.secret,
-        folders=(record.folder, *record.further_folders) if record.folder else (),
+        folders=join_folders(record.folder, record.further_folders),
         rights=frozenset(record.rights),
         created=record.created,
         expires=record.expires,

@@ -21,10 +21,10 @@ ENTRY, REMOVAL = (read_entry(bytes.fromhex(VECTORS[name])) for name in ("entry",
 def bucket_entries(*lives):
     """Return the entries of a bucket's own path, given when each version was added and removed (or None)."""
     entries = []
-    for number, (added, removed) in enumerate(lives, start=1):
-        entries.append(folder := version("site", number, lamport=added, kind=Kind.FOLDER))
+    for added, removed in lives:
+        entries.append(folder := version("site", added, lamport=added, kind=Kind.FOLDER))
         if removed is not None:
-            entries.append(removal(folder, 100 + number, lamport=removed))
+            entries.append(removal(folder, removed, 1, lamport=removed))
     return entries
 
 
@@ -56,7 +56,6 @@ def test_a_removal_by_any_host_wins_unless_the_policy_is_newer(device, lamport, 
     [
         ([(1, 2), (4, None)], True),
         ([(1, 7), (7, 9), (9, None)], True),
-        ([(1, 7), (2, None)], True),
         ([(1, 7)], False),
         ([(1, 7), (8, None)], False),
         ([(1, 7), (7, 8), (9, None)], False),
@@ -66,6 +65,11 @@ def test_a_removal_by_any_host_wins_unless_the_policy_is_newer(device, lamport, 
 )
 def test_a_policy_holds_only_while_its_bucket_has_existed_without_a_break(lives, is_public):
     assert bool(policy_by([ENTRY], bucket_entries(*lives))) == is_public
+
+
+def test_a_restored_bucket_is_private_although_its_entry_has_the_time_of_the_original():
+    restored = version("site", 9, lamport=1, kind=Kind.FOLDER)
+    assert policy_by([ENTRY], [*bucket_entries((1, 7)), restored]) is None
 
 
 def test_a_bucket_that_was_hidden_is_private_when_it_is_shown_again():

@@ -88,6 +88,12 @@ def test_the_attributes_and_the_parts_of_an_object_agree_with_its_upload(bucket)
     assert parts["Parts"] == [{"PartNumber": 2, "Size": len(FIRST) + 4, "ChecksumSHA256": sums[1]}]
     read = [bucket.get_object(Key="k", PartNumber=number, ChecksumMode="ENABLED") for number in (1, 2, 3)]
     assert [(one["Body"].read(), one["ChecksumSHA256"]) for one in read] == list(zip(contents, sums, strict=True))
+    assert (
+        f"{found['Checksum']['ChecksumSHA256']}-3"
+        == bucket.head_object(Key="k", ChecksumMode="ENABLED")["ChecksumSHA256"]
+    )
+    with refused("InvalidPartNumber"):
+        bucket.get("k", PartNumber=4)
     assert "ETag" not in bucket.get_object_attributes(Key="k", ObjectAttributes=["ObjectSize"])
 
 

@@ -101,6 +101,10 @@ def test_webdav_and_http_show_several_folders_and_every_request_is_logged_withou
         assert app.send("GET", "/a/%0A%1B%22%E2%80%AE").status == 403
         shown = json.loads(ask(node.http, "/api/v1/files?delimiter=/", authorization=f"Bearer {read_token(home)}").body)
         assert shown["folders"] == ["a/", "b/", "c/"]
+        assert import_key(home, "old", "old-app").code == 0
+        logins = (f"Bearer {SECRET}".encode(), basic({"id": "old-app", "secret": SECRET}))
+        assert [ask(node.http, "/api/v1/files", authorization=one).status for one in logins] == [401, 200]
+    assert not (home / "access.log").stat().st_mode & 0o007
     text = (home / "access.log").read_text()
     lines, name = [json.loads(line) for line in text.splitlines()], app.key["name"]
     assert [(one["frontend"], one["key"], one["path"], one["status"]) for one in lines] == [
@@ -109,6 +113,8 @@ def test_webdav_and_http_show_several_folders_and_every_request_is_logged_withou
         *[("s3", name, "/a/1", "200")] * 30,
         ("s3", None, '/a/\n\x1b"\u202e', "403"),
         ("http", None, None, "200"),
+        ("http", None, None, "401"),
+        ("http", "old", "/api/v1/files", "200"),
     ]
     assert text.isascii() and "Signature" not in text and app.key["secret"] not in text
     assert (lines[3]["operation"], lines[3]["sent"], lines[3]["client"]) == ("GetObject", 1, "127.0.0.1")

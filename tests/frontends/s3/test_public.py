@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from datetime import UTC, datetime, timedelta
 from itertools import product
 from urllib.parse import quote
 
@@ -11,6 +12,8 @@ import botocore.session
 import pytest
 
 import capsa
+from capsa.api.files.run_snapshot import RunSnapshot
+from capsa.errors import NoSpaceError
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.cli.networks import until
 from tests.frontends.s3.conftest import Bucket, Program, code_of, refused, up
@@ -151,6 +154,8 @@ def test_a_public_page_keeps_its_sandbox_and_its_type_and_can_be_cached(publishe
     assert (again.status, again.headers["cache-control"]) == (304, "max-age=60")
     assert publisher.send("GET", f"/{site.name}/page", None, {"Range": "bytes=1-6"}).body == b"script"
     assert code_of(publisher.send("GET", f"/{site.name}/page?response-content-type=a/b")) == (400, "InvalidRequest")
+    site.put("readyz", b"object")
+    assert publisher.send("GET", "/readyz", None, {"Host": f"{site.name}.localhost"}).body == b"object"
     assert publisher.send("GET", f"/{site.name}/page?X-Amz-Algorithm=x").status == 400
 
 
@@ -214,9 +219,19 @@ def test_an_acl_is_accepted_only_if_it_is_true_already(publisher, site):
 
 
 @pytest.mark.safety
-@pytest.mark.parametrize("ending", ["policy deleted", "bucket deleted", "folder removed", "folder moved"])
-def test_neither_a_restore_nor_a_new_bucket_brings_a_policy_back(publisher, site, ending):
+@pytest.mark.parametrize(
+    ("ending", "how"),
+    [
+        *product(["policy deleted", "bucket deleted", "folder removed", "folder moved"], ["newest"]),
+        ("folder removed", "earlier time"),
+    ],
+)
+def test_neither_a_restore_nor_a_new_bucket_brings_a_policy_back(publisher, site, ending, how):
     publish(site)
+    while_public = datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=1)
+    if how == "earlier time":
+        # The time of a restore has whole seconds, so the removal must be in a later second.
+        until(lambda: datetime.now(UTC) > while_public + timedelta(seconds=1))
     if ending == "policy deleted":
         site.delete_bucket_policy()
         site.delete_object(Key="img/logo")
@@ -228,14 +243,35 @@ def test_neither_a_restore_nor_a_new_bucket_brings_a_policy_back(publisher, site
     else:
         run_well(publisher.home, "mv", site.name, f"{site.name}-moved")
         assert publisher.send("GET", f"/{site.name}-moved/img/logo").status == 403
+    if how == "earlier time":
+        run_well(publisher.home, "bin", "restore", "--at", while_public.isoformat(), "--yes", site.name)
+    elif ending == "folder moved":
         run_well(publisher.home, "mv", f"{site.name}-moved", site.name)
-    if ending != "folder moved":
+    else:
         run_well(publisher.home, "bin", "restore", "-r", site.name)
     site.create_bucket()
     assert (site.get("img/logo"), logo_status(publisher, site)) == (b"logo", 403)
     assert public_prefixes(publisher.home, site) == []
     publish(site)
     assert logo_status(publisher, site) == 200
+
+
+@pytest.mark.safety
+def test_the_files_of_an_interrupted_first_backup_cannot_become_public_until_they_are_removed(
+    publisher, site, tmp_path, monkeypatch
+):
+    async def fail(*_, **__):
+        raise NoSpaceError("The disk is full.")
+
+    (tmp_path / "diary").write_text("private")
+    monkeypatch.setattr(RunSnapshot, "make", fail)
+    assert run(publisher.home, "backup", str(tmp_path), "--as", f"{site.name}/home").code
+    with refused("AccessDenied"):
+        publish(site)
+    publish(site, "img/")
+    assert site.names(Prefix="home/") == ["home/diary"]
+    run_well(publisher.home, "rm", "-r", f"{site.name}/home")
+    publish(site)
 
 
 @pytest.mark.safety

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.api.backup.dropped_attributes import list_dropped
-from capsa.api.backup.overlaps import check_not_public
+from capsa.api.backup.overlaps import keep_private
 from capsa.api.backup.request import BackupRequest, BackupSummary
 from capsa.api.backup.run import name_holders
 from capsa.api.backup.sources import sources_of
@@ -49,7 +49,7 @@ async def import_folder(connection: CommandContext, request: BackupRequest, time
 
     If any file fails, no snapshot is made, since the import can be repeated.
     """
-    await check_not_public(connection, request.settings.key)
+    await keep_private(connection, request.settings.key, is_first=False)
     settings, files = replace(request.settings, caches=True), connection.files()
     sources, done = (
         sources_of(connection.home.root, settings, request.exclude_files),

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import partial
 
 from msgspec import Struct
 
@@ -19,7 +20,9 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.keystore.unattended import open_unattended
 from capsa.api.snapshots.listing import find_backed_up, find_unreadable
 from capsa.client.bucket_policies import read_policies
+from capsa.client.catalog.current import CurrentContents
 from capsa.client.shared_keys import read_shared_keys
+from capsa.client.snapshots.first_backups import record_first_backup
 from capsa.core.access import AccessKey
 from capsa.core.files.names import SEPARATOR, is_under, overlap
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -34,7 +37,7 @@ class Overlap(Struct, frozen=True):
     backup: str
 
     @property
-    def shut_folder(self) -> str | None:
+    def folder_in_backup(self) -> str | None:
         """Return a folder of the access key that is wholly inside the backup, so that the key cannot write there."""
         return next((folder for folder in self.key.folders if is_under(folder, self.backup)), None)
 
@@ -67,9 +70,9 @@ async def check_new_access_key(connection: CommandContext, key: AccessKey) -> li
                 "'capsa status' checks the other backups once it can."
             )
         overlaps = _pair([key], backups)
-        if refused := [one for one in overlaps if one.shut_folder]:
+        if refused := [one for one in overlaps if one.folder_in_backup]:
             raise RefusedError(
-                f"{refused[0].shut_folder} overlaps the backup {refused[0].backup}, which programs can only read.",
+                f"{refused[0].folder_in_backup} overlaps the backup {refused[0].backup}, which programs can only read.",
                 "Choose a folder outside the backup, or make a key that can only read.",
             )
         warnings += [one.message for one in overlaps]
@@ -82,16 +85,16 @@ async def check_backup_folder(connection: CommandContext, folder: str) -> list[s
     These logins (access keys) can only read a backup. Raises `RefusedError` if a new backup would contain the whole
     folder of a writable access key, or if any backup would be public.
     """
-    await check_not_public(connection, folder)
+    await _check_not_public(await connection.contents(), folder)
     if not (overlaps := await find_overlaps(connection, [folder])):
         return []
-    named = [one for one in overlaps if one.shut_folder]
+    named = [one for one in overlaps if one.folder_in_backup]
     if folder in await find_backed_up(connection) or await _may_hide_backups(connection):
         return [one.message for one in named]
     if named:
         key = named[0].key
         raise RefusedError(
-            f"{folder} overlaps {named[0].shut_folder}, the folder of the access key {key.name}: "
+            f"{folder} overlaps {named[0].folder_in_backup}, the folder of the access key {key.name}: "
             "programs can only read backups.",
             at_terminal(
                 "Back it up under another name with --as, or first run: `capsa access remove {name}`", name=key.name
@@ -100,14 +103,25 @@ async def check_backup_folder(connection: CommandContext, folder: str) -> list[s
     return [one.message for one in overlaps]
 
 
-async def check_not_public(connection: CommandContext, folder: str) -> None:
+async def _check_not_public(contents: CurrentContents, folder: str) -> None:
     """Raise `RefusedError` if a bucket's policy would let everybody read or list a part of a backup's stored folder."""
-    for policy in await read_policies(await connection.contents(), folder.partition(SEPARATOR)[0]):
+    for policy in await read_policies(contents, folder.partition(SEPARATOR)[0]):
         if prefixes := policy.prefixes_reaching(folder):
             raise RefusedError(
                 f"{folder} cannot be a backup, because a bucket policy makes {policy.bucket}/{min(prefixes)} public.",
                 "Back it up under another name, or first delete the bucket's policy with an S3 client.",
             )
+
+
+async def keep_private(connection: CommandContext, folder: str, *, is_first: bool) -> None:
+    """Check that a backup's folder is not public, before any file is stored in it; `RefusedError` if it is.
+
+    If the folder has no snapshot yet, this also records the backup, so that no policy can make it public from now on.
+    """
+    if is_first:
+        await record_first_backup(connection.files().recorder, folder, partial(_check_not_public, folder=folder))
+    else:
+        await _check_not_public(await connection.contents(), folder)
 
 
 async def check_overlaps(connection: CommandContext, patience: float | None) -> list[Finding]:
@@ -122,7 +136,7 @@ async def check_overlaps(connection: CommandContext, patience: float | None) -> 
         async with asyncio.timeout(patience):
             keys = [key for key in await _writing_keys(connection) if key.folders]
             overlaps = _pair(keys, await find_backed_up(connection)) if keys else []
-        return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps if one.shut_folder]
+        return [Finding("access", Level.WARNING, one.message, remedy) for one in overlaps if one.folder_in_backup]
     return []
 
 

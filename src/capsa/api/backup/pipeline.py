@@ -16,7 +16,7 @@ from capsa.advice import advise
 from capsa.api.backup.dropped_attributes import advise_on_dropped, list_dropped, note_dropped, read_dropped
 from capsa.api.backup.losses import Losses, find_losses, read_cached_losses
 from capsa.api.backup.mass_changes import note_folder_change
-from capsa.api.backup.overlaps import check_not_public
+from capsa.api.backup.overlaps import keep_private
 from capsa.api.backup.request import BackupRequest, BackupSummary, SnapshotRule
 from capsa.api.backup.stages.changes import FolderChanges
 from capsa.api.backup.stages.deletions import Deletions
@@ -51,7 +51,6 @@ _WAITING_SHARE: Final = 10
 
 async def run_pipeline(connection: CommandContext, request: BackupRequest, sources: PutSources) -> BackupSummary:
     """Store what has changed in a folder, make its snapshot, and forget old ones."""
-    await check_not_public(connection, request.settings.key)
     rereads = BackupRereads(connection.home.root, request, connection.clock.now())
     sources = replace(sources, rereads=rereads)
     settings, policy, deletions = request.settings, request.policy, Deletions(connection, request, sources)
@@ -68,6 +67,7 @@ async def run_pipeline(connection: CommandContext, request: BackupRequest, sourc
     await snapshot.check_not_emptied()
     for notice in rereads.advice:
         request.on_notice(notice)
+    await keep_private(connection, settings.key, is_first=snapshot.before is None and not request.dry_run)
     if settings.watch and not request.dry_run:
         await snapshot.checkpoint()
 

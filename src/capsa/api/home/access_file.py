@@ -11,7 +11,7 @@ from typing import Annotated, Final, TypeAlias
 import msgspec
 from msgspec import Meta, Struct
 
-from capsa.core.access import AccessKey, Right
+from capsa.core.access import AccessKey, Right, join_folders, split_folders
 from capsa.errors import CapsaError, HomeError, from_os_error
 from capsa.suppression import suppress_and_log
 
@@ -41,13 +41,11 @@ class StoredKey(Struct, frozen=True):
 
     @classmethod
     def of(cls, key: AccessKey) -> StoredKey:
-        first, *further = key.folders or ("",)
-        return cls(
-            key.name, key.id, key.secret, first, key.rights, key.created, key.expires, key.longest_lock, tuple(further)
-        )
+        first, further = split_folders(key.folders)
+        return cls(key.name, key.id, key.secret, first, key.rights, key.created, key.expires, key.longest_lock, further)
 
     def as_key(self) -> AccessKey:
-        folders = (self.folder, *self.further_folders) if self.folder else ()
+        folders = join_folders(self.folder, self.further_folders)
         return AccessKey(
             self.name, self.id, self.secret, folders, self.rights, self.created, self.expires, self.longest_lock
         )

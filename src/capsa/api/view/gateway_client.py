@@ -31,9 +31,9 @@ from capsa.api.view.objects import ObjectView
 from capsa.api.view.top_folders import cors_rules_of
 from capsa.api.view.uploads import Uploads
 from capsa.client.batches import SharedAnswer
+from capsa.client.bucket_policies import check_policies_readable
 from capsa.client.encode.intake import IntakeBuffers
 from capsa.client.publications.reader import SIGN
-from capsa.client.shared_keys import check_removals_readable
 from capsa.core.access import AccessKey, Right, may_be_shared_id
 from capsa.core.catalog.labels import CorsRule
 from capsa.core.control.status import DescribeStanding
@@ -41,7 +41,6 @@ from capsa.core.files.exact_names import stored_form
 from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.files.safe_saves import SafeSaves
 from capsa.core.health.readiness import EXPELLED, Unreadiness, find_unreadiness
-from capsa.core.public.notes import FOLDER as POLICIES_FOLDER
 from capsa.core.public.policy import Policy
 from capsa.core.quorum.requirement import Caller
 from capsa.errors import CapsaError, LockedError, UnreachableError
@@ -155,14 +154,13 @@ class GatewayClient(AsyncClient):
         """
         with _without_reasons("This host cannot check what is public now."), suppress(LockedError):
             sight = await self._look_at_shared_keys()
-            await check_removals_readable(sight.contents, POLICIES_FOLDER)
-            if (policy := await sight.policy_of(bucket)) is None:
-                return None
-            # A computer that did not know the policy yet may have begun a backup in the bucket.
-            policy = policy.sparing(await self._backed_up.find(sight))
+            await check_policies_readable(sight.contents)
             reader = AccessKey("anonymous", "", "", (stored_form(bucket),), frozenset((Right.READ,)))
-            guard = Guard(reader, self.access_keys, self._backed_up, self.clock)
-            return PublicObjects(policy, ObjectView(guard, sight, self._look, self._room))
+            view = ObjectView(
+                Guard(reader, self.access_keys, self._backed_up, self.clock), sight, self._look, self._room
+            )
+            if (policy := await view.public_policy(bucket)) is not None:
+                return PublicObjects(policy, view)
         return None
 
     async def drive(self, key: AccessKey) -> DriveView:
@@ -225,4 +223,5 @@ def _without_reasons(message: str = "This host cannot check shared access keys n
 
 
 def _with_secret(keys: Iterable[AccessKey], secret: bytes) -> AccessKey | None:
-    return next((key for key in keys if hmac.compare_digest(key.secret.encode(), secret)), None)
+    """Return the key with this secret. An imported secret never counts without its id, as it may be weak or reused."""
+    return next((key for key in keys if not key.is_imported and hmac.compare_digest(key.secret.encode(), secret)), None)

@@ -48,6 +48,7 @@ from capsa.core.files.exact_names import path_of_name, stored_form
 from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.core.ids import CLAIM_ID_SIZE, Buffer, format_id
+from capsa.core.public.policy import Policy
 from capsa.errors import CapsaError, ChangedError, NotFoundError, UsageError
 
 REPLACEABLE_ID: Final = "null"
@@ -119,6 +120,14 @@ class ObjectView:
         if not is_own:
             raise NoFolderError(f"There is no folder {top}.")
         return FolderRules()
+
+    async def public_policy(self, bucket: str) -> Policy | None:
+        """Return what a bucket's policy allows now, or None if it has none. This checks no permissions.
+
+        A prefix that covers a backup is withheld: a computer that did not know the policy yet may have begun one there.
+        """
+        policy = await self.sight.policy_of(bucket)
+        return None if policy is None else policy.sparing(await self.guard.backed_up.find(self.sight))
 
     async def layers(self, name: str, right: Right = Right.READ, *, recent: bool = False) -> list[HistoryItem]:
         """Return an object's versions and delete markers, newest first, if the access key has the given right.

@@ -11,12 +11,14 @@ from capsa.api.view.objects import ObjectView
 from capsa.api.view.top_folders import give_top_folder_an_entry
 from capsa.client.bucket_policies import read_policies, record_policy, record_policy_removal
 from capsa.client.catalog.current import CurrentContents
+from capsa.client.commit.holders import NoHolderError
+from capsa.client.snapshots.first_backups import find_begun_backups
 from capsa.client.upgrades import check_hosts_upgraded
 from capsa.core.access import DeniedError, Right
 from capsa.core.files.exact_names import path_of_name
 from capsa.core.files.names import SEPARATOR
 from capsa.core.public.policy import Policy
-from capsa.errors import ChangedError
+from capsa.errors import ChangedError, UnreachableError
 
 
 class PublicPrefix(Struct, frozen=True):
@@ -60,11 +62,22 @@ async def set_policy(view: ObjectView, policy: Policy) -> None:
 
 
 async def remove_policy(view: ObjectView, bucket: str) -> None:
-    """Make a bucket private. The access key needs the permission `public` or `delete` for the whole bucket."""
+    """Make a bucket private. The access key needs the permission `public` or `delete` for the whole bucket.
+
+    Raises `UnreachableError` if no other computer has learned of it. The bucket is then private only on this one.
+    """
     right = Right.DELETE if Right.DELETE in view.guard.key.rights else Right.PUBLIC
     path = await _check_may_change(view, bucket, right)
+    recorder = view.sight.files.recorder
     with view.sight.connection.link.changes.exempt():
-        await record_policy_removal(view.sight.files.recorder, path)
+        try:
+            await record_policy_removal(recorder, path, needs_holder=True)
+        except NoHolderError:
+            await record_policy_removal(recorder, path, needs_holder=False)
+            raise UnreachableError(
+                f"{bucket} is private on this computer, but no other computer or target has accepted the change.",
+                "Repeat the request when one can be reached.",
+            ) from None
 
 
 async def _check_may_change(view: ObjectView, bucket: str, right: Right) -> str:
@@ -83,3 +96,8 @@ async def _check_spares_backups(view: ObjectView, sight: CatalogContext, policy:
             raise DeniedError(
                 f"{folder} is backed up by capsa, so it cannot become public.", "Copy the files to another folder."
             )
+    async for folder in find_begun_backups(sight.contents, policy.prefixes_reaching):
+        raise DeniedError(
+            f"capsa has begun to back up {folder}, so it cannot become public.",
+            "Use another folder, or remove the files of that backup.",
+        )

@@ -7,13 +7,12 @@ a concurrent change of another setting must not undo its removal.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable
 from typing import Final
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, StoredEntry
 from capsa.core.catalog.notes import make_note
-from capsa.core.catalog.removals import Note, notes_in
+from capsa.core.catalog.removals import Note, notes_in, removed_by
 from capsa.core.catalog.view import PathView
 from capsa.core.files.exact_names import name_of_path
 from capsa.core.files.pages import Kind
@@ -51,16 +50,20 @@ def read_policy(note: Note, bucket: PathView) -> Policy | None:
 def _has_existed_since(bucket: PathView, lamport: int) -> bool:
     """Whether a bucket has had an entry without a break, from the given Lamport time until now.
 
-    A change of its settings removes one entry and adds the next at the same Lamport time, which is no break.
+    A change of its settings removes one entry and adds the next in the same commit, which is no break. The commits are
+    compared rather than the Lamport times, because a restored entry gets the time of the original.
     """
     if bucket.current is None or bucket.current.kind is not Kind.FOLDER:
         return False
     if any(marker.lamport >= lamport for marker in (*bucket.markers, *bucket.removed_markers)):
         return False
-    # The removals are sorted newest first, so the earliest removal of each entry is kept.
-    removed_at = {dot: removal.lamport for removal in bucket.removals for dot in removal.removed}
-    covered_until: float = lamport
-    for entry in sorted((*bucket.versions, *bucket.removed), key=lambda one: one.lamport):
-        if entry.kind is Kind.FOLDER and entry.lamport <= covered_until:
-            covered_until = max(covered_until, removed_at.get(entry.dot, math.inf))
-    return covered_until == math.inf
+    entries = {one.dot: one for one in (*bucket.versions, *bucket.removed) if one.kind is Kind.FOLDER}
+    removed_before = removed_by(one for one in bucket.removals if one.lamport < lamport)
+    if not any(one.lamport <= lamport and dot not in removed_before for dot, one in entries.items()):
+        return False
+    adding_commits = {(dot.device, dot.sequence) for dot in entries}
+    return all(
+        (removal.dot.device, removal.dot.sequence) in adding_commits
+        for removal in bucket.removals
+        if removal.lamport >= lamport and not entries.keys().isdisjoint(removal.removed)
+    )

@@ -13,6 +13,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
+from starlette.datastructures import Headers
 from starlette.types import Receive, Scope, Send
 
 from capsa.api.home.settings import settings_or_defaults
@@ -47,7 +48,7 @@ from capsa.frontends.s3.addressing import HostCheck
 from capsa.frontends.s3.documents import DECLARATION, error_document
 from capsa.frontends.s3.errors import S3Error, as_s3_error
 from capsa.frontends.s3.forms import Form, is_form_upload
-from capsa.frontends.s3.messages import Request, Response
+from capsa.frontends.s3.messages import Request, Response, bucket_in_host
 from capsa.frontends.s3.metrics_route import with_metrics
 from capsa.frontends.s3.operations import Call, Table
 from capsa.frontends.s3.signatures import ChunkSigner, Signatures, claimed_key_id, form_key_id, is_signed
@@ -83,7 +84,7 @@ class S3App:
         self._date = 0, ""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if _is_readiness_check(scope):
+        if _is_readiness_check(scope, self._hosts):
             await readiness_response(is_ready=await self._gateway.is_ready())(scope, receive, send)
             return
         now, number, request = self._gateway.clock.now(), f"{next(self._numbers):016X}", None
@@ -200,11 +201,12 @@ async def _cors_headers(request: Request, view: ObjectView) -> dict[str, str]:
     return {}
 
 
-def _is_readiness_check(scope: Scope) -> bool:
-    """Whether a request is an unsigned one for `/readyz`. If it is signed, it means a bucket or an object."""
+def _is_readiness_check(scope: Scope, hosts: Collection[str]) -> bool:
+    """Whether a request is for the server's `/readyz`. It is not if it is signed, or has a bucket in its host name."""
     if scope["path"] != READINESS_PATH or scope["method"] not in ("GET", "HEAD") or scope["query_string"]:
         return False
-    return all(name != b"authorization" for name, _ in scope["headers"])
+    headers = Headers(scope=scope)
+    return "authorization" not in headers and not bucket_in_host(headers.get("host", ""), hosts)
 
 
 def _refusal(error: CapsaError, number: str) -> Response:

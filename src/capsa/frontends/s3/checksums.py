@@ -96,8 +96,8 @@ def combine(algorithm: str, parts: Sequence[tuple[bytes, int]], *, composite: bo
 
 
 def show(checksum: Checksum, parts: int = 0) -> str:
-    """Format a checksum in Base64 for headers and XML. A composite checksum ends with `-` and the number of parts."""
-    return b64encode(checksum.value).decode() + (f"-{parts}" if checksum.composite else "")
+    """Format a checksum in Base64 for headers and XML. A composite checksum ends with `-` and `parts`, if given."""
+    return b64encode(checksum.value).decode() + (f"-{parts}" if checksum.composite and parts else "")
 
 
 def show_type(*, composite: bool) -> str:

@@ -24,7 +24,7 @@ _STATUSES: Final = {
         409: "BucketAlreadyExists BucketAlreadyOwnedByYou BucketNotEmpty InvalidBucketState",
         411: "MissingContentLength",
         412: "PreconditionFailed",
-        416: "InvalidRange",
+        416: "InvalidPartNumber InvalidRange",
         500: "InternalError",
         501: "NotImplemented",
         503: "ServiceUnavailable SlowDown",

@@ -11,6 +11,7 @@ from typing import Final
 from multipart import MultipartError, MultipartSegment, PushMultipartParser, parse_options_header
 from starlette.types import Message
 
+from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.frontends.s3.addressing import ADDRESSING_HINT
 from capsa.frontends.s3.bodies import receive_piece
 from capsa.frontends.s3.errors import S3Error
@@ -59,6 +60,8 @@ class Form:
             name = (head.name or "").lower()
             if name == _FILE_FIELD:
                 self.filename = (head.filename or "").replace("\\", "/").rpartition("/")[2]
+                if len(self.filename) > NAME_SIZE_MAX:
+                    raise S3Error("InvalidArgument", f"The file's name has more than {NAME_SIZE_MAX} characters.")
                 return
             if name in self.fields:
                 raise S3Error("InvalidArgument", f"The form has the field {name[:40]} twice.")

@@ -40,7 +40,7 @@ class Request:
         self.query = _parameters(scope["query_string"]) if scope["query_string"] else {}
         self.path = _decoded(self.raw_path)
         self.host = self.headers.get("host", "").partition(":")[0].lower()
-        subdomain = _subdomain(self.host, hosts)
+        subdomain = bucket_in_host(self.host, hosts)
         self.is_virtual = bool(subdomain)
         name = read_name(f"{subdomain}{self.path}" if self.is_virtual else self.path[1:])
         self.bucket, _, self.key = name.partition("/")
@@ -82,9 +82,9 @@ def parse_number(text: str, what: str) -> int:
     return int(text)
 
 
-def _subdomain(host: str, hosts: Collection[str]) -> str:
-    """Return what a host name has in front of the longest of the `hosts` with which it ends; empty if nothing."""
-    if host in hosts:
+def bucket_in_host(header: str, hosts: Collection[str]) -> str:
+    """Return what a `Host` header has in front of the longest of the `hosts` with which it ends; empty if nothing."""
+    if (host := header.partition(":")[0].lower()) in hosts:
         return ""
     return min((host.removesuffix(f".{one}") for one in hosts if host.endswith(f".{one}")), key=len, default="")
 

@@ -84,7 +84,7 @@ def _requested_range(request: Request, version: VersionEntry, labels: Labels) ->
             raise S3Error("InvalidRequest", "A request can ask for a range or for a part, not for both.")
         parts = part_ranges(version, labels)
         if not 1 <= (number := request.number("partNumber", 0)) <= len(parts):
-            raise S3Error("InvalidPart", f"This object has {len(parts)} parts.")
+            raise S3Error("InvalidPartNumber" if number else "InvalidArgument", f"This object has {len(parts)} parts.")
         return parts[number - 1] if version.size else None
     if "range" not in request.headers:
         return None

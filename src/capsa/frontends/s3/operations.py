@@ -123,7 +123,7 @@ class Call(Struct, frozen=True):
     async def is_public(self) -> bool:
         """Whether the request addresses an object that its bucket's policy lets everybody read."""
         await self.view.rules(self.request.bucket)
-        policy = await self.view.sight.policy_of(self.request.bucket)
+        policy = await self.view.public_policy(self.request.bucket)
         return bool(self.request.key and policy and policy.allows_get(self.request.key))
 
 

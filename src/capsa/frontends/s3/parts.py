@@ -5,6 +5,8 @@ from __future__ import annotations
 from itertools import accumulate, pairwise
 from typing import Final
 
+from msgspec.structs import replace
+
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import Checksum, Labels, labels_of
 from capsa.frontends.s3 import checksums, metadata
@@ -56,9 +58,11 @@ async def get_attributes(call: Call) -> Response:
     headers |= metadata.version_headers(version, await call.view.rules(request.bucket))
     if is_unchanged(request.headers, version):
         return Response(304, headers)
+    # Unlike other operations, this one gives a composite checksum without the number of parts.
+    checksum = metadata.checksum_fields(replace(labels, parts=0))
     attributes = {
         "ETag": fields(ETag=metadata.etag_of(version, labels).strip('"')),
-        "Checksum": element("Checksum", metadata.checksum_fields(labels)) if labels.checksum else "",
+        "Checksum": checksum and element("Checksum", checksum),
         "ObjectParts": _object_parts(request, version, labels) if labels.parts else "",
         "StorageClass": fields(StorageClass="STANDARD"),
         "ObjectSize": fields(ObjectSize=version.size),

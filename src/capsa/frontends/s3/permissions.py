@@ -37,7 +37,9 @@ async def get_policy(call: Call) -> Response:
 
 @operations.add("GetBucketPolicyStatus", "GET", Level.BUCKET, "policyStatus")
 async def get_policy_status(call: Call) -> Response:
-    return xml_response("PolicyStatus", fields(IsPublic=await _find_policy(call) is not None))
+    await _find_policy(call)
+    policy = await call.view.public_policy(call.request.bucket)
+    return xml_response("PolicyStatus", fields(IsPublic=bool(policy and policy.prefixes)))
 
 
 @operations.add("PutBucketPolicy", "PUT", Level.BUCKET, "policy")

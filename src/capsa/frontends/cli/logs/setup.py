@@ -14,7 +14,7 @@ from typing import Final, TextIO
 from capsa.api.home.settings import HomeSettings
 from capsa.errors import UsageError, from_os_error
 from capsa.frontends.access_log import ACCESS_LOGGER
-from capsa.frontends.cli.logs.writer import LogFileHandler, LogStreamHandler, LogWriter
+from capsa.frontends.cli.logs.writer import AccessLogHandler, LogFileHandler, LogStreamHandler, LogWriter
 from capsa.frontends.cli.output import conceal, printable, safe_line
 
 LEVELS: Final = ("debug", "info", "warning", "error")
@@ -46,7 +46,7 @@ def start_logging(settings: HomeSettings) -> None:
     stream.setLevel(named or ("INFO" if journal else "WARNING"))
     outlets: list[logging.Handler] = [stream]
     if settings.log_file:
-        file = _open(Path(settings.log_file), settings, "Choose another with --log-file.")
+        file = _open(LogFileHandler, Path(settings.log_file), settings, "Choose another with --log-file.")
         file.setFormatter(plain)
         file.setLevel(named or "INFO")
         outlets.append(file)
@@ -72,18 +72,18 @@ def end_logging() -> None:
 def _start_access_log(path: Path, settings: HomeSettings) -> None:
     if settings.log_file and path == Path(settings.log_file):
         raise UsageError("access_log and log_file are the same file.", "Give each its own file in capsa.toml.")
-    file = _open(path, settings, "Choose another access_log in capsa.toml.")
+    file = _open(AccessLogHandler, path, settings, "Choose another access_log in capsa.toml.")
     file.setFormatter(AccessFormat())
     ACCESS_LOGGER.setLevel(logging.INFO)
     ACCESS_LOGGER.propagate = False
     ACCESS_LOGGER.addHandler(LogWriter([file], keeps_repetitions=True))
 
 
-def _open(path: Path, settings: HomeSettings, remedy: str) -> LogFileHandler:
+def _open(kind: type[LogFileHandler], path: Path, settings: HomeSettings, remedy: str) -> LogFileHandler:
     size = FILE_SIZE if settings.log_size is None else settings.log_size
     files = FILES if settings.log_files is None else settings.log_files
     try:
-        return LogFileHandler(path, maxBytes=size, backupCount=files - 1, encoding="utf-8", errors="backslashreplace")
+        return kind(path, maxBytes=size, backupCount=files - 1, encoding="utf-8", errors="backslashreplace")
     except OSError as error:
         raise from_os_error(error, f"The log {path} cannot be written", remedy) from None
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import logging
+import os
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from io import TextIOWrapper
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
@@ -114,18 +116,27 @@ class LogStreamHandler(logging.StreamHandler[TextIO]):
 class LogFileHandler(RotatingFileHandler):
     """A handler for a rotating log file. It drops messages that cannot be written, as on a full disk."""
 
+    permissions = 0o666
+    """The permissions of a new file, before the umask is applied."""
+
     def _open(self) -> TextIOWrapper:
         """Open the log file, and give a new file to its folder's owner.
 
         That user's node could not start if the log belonged to root.
         """
         path = Path(self.baseFilename)
-        with suppress(FileExistsError), path.open("xb") as created:
+        with suppress(FileExistsError), open(path, "xb", opener=partial(os.open, mode=self.permissions)) as created:
             give_to_folder_owner(created.fileno(), path.parent)
         return super()._open()
 
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (the standard library's name)
         """Silently drop a log record that could not be written."""
+
+
+class AccessLogHandler(LogFileHandler):
+    """A handler for the access log, which other users must not read, because it has the names of stored files."""
+
+    permissions = 0o640
 
 
 class RepeatLimiter:

@@ -194,7 +194,9 @@ async def make_program_key(call: Call, body: WantedKey) -> MadeKey:
 
     If its folder overlaps a backup, the request is refused, or the response has `warnings`.
     """
-    if not body.can or body.can & {Right.LOCK, Right.PUBLIC}:
+    if body.can & {Right.LOCK, Right.PUBLIC}:
+        raise UsageError("The permissions lock and public can be granted only on the command line.")
+    if not body.can:
         raise UsageError("An access key needs at least one permission: to read, to add or to remove files.")
     # The owner's keys must be unlocked, because an access key can read files that the passphrase protects.
     connection = await call.connection()
