@@ -66,6 +66,9 @@ def test_encryption_with_aes_and_weaker_storage_classes_are_accepted(bucket):
     ]
     assert [one["ServerSideEncryption"] for one in answers] == ["AES256"] * 4
     assert bucket.list_objects_v2()["Contents"][0]["StorageClass"] == "STANDARD"
+    for contradiction in ({"SSEKMSKeyId": "key"}, {"ServerSideEncryption": "AES128"}):
+        with refused("InvalidArgument"):
+            bucket.put("k", b"2", **options | contradiction)
 
 
 def test_the_attributes_and_the_parts_of_an_object_agree_with_its_upload(bucket):

@@ -211,6 +211,7 @@ def test_an_acl_is_accepted_only_if_it_is_true_already(publisher, site):
         lambda: site.put_object_acl(Key="private", ACL="public-read"),
         lambda: site.put_object_acl(Key="img/new", ACL="private"),
         lambda: site.put_bucket_acl(ACL="public-read"),
+        lambda: publisher.bucket(ACL="public-read"),
         lambda: site.put_bucket_acl(AccessControlPolicy={"Grants": []}),
     ):
         with refused("NotImplemented"):

@@ -47,8 +47,6 @@ operations = Operations()
 @operations.add("GetObject", "GET", Level.OBJECT, "", *_READING)
 async def get_object(call: Call) -> Response:
     request = call.request
-    if request.headers.get("x-amz-server-side-encryption"):
-        raise S3Error("InvalidArgument", "The header x-amz-server-side-encryption is only for storing an object.")
     version = await find_version(call, request.name, request.query.get("versionId"))
     labels = labels_of(version)
     headers = metadata.object_headers(version, labels)

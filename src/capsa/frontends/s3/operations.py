@@ -42,6 +42,10 @@ _UNSUPPORTED_HEADERS: Final = (
     "x-amz-website-redirect-location",
     "x-amz-write-offset-bytes",
 )
+_OTHER_KEY_HEADERS: Final = (
+    "x-amz-server-side-encryption-aws-kms-key-id",
+    "x-amz-server-side-encryption-customer-algorithm",
+)
 _STORAGE_CLASSES: Final = (
     "DEEP_ARCHIVE",
     "GLACIER",
@@ -122,9 +126,11 @@ class Call(Struct, frozen=True):
 
     async def is_public(self) -> bool:
         """Whether the request addresses an object that its bucket's policy lets everybody read."""
+        if not self.request.key:
+            return False
         await self.view.rules(self.request.bucket)
         policy = await self.view.public_policy(self.request.bucket)
-        return bool(self.request.key and policy and policy.allows_get(self.request.key))
+        return policy is not None and policy.allows_get(self.request.key)
 
 
 Handler: TypeAlias = Callable[[Call], Awaitable[Response]]
@@ -201,6 +207,7 @@ class Table:
 
     def find(self, request: Request) -> Operation:
         """Return a request's operation; raise `NotImplemented` for an unsupported header or parameter."""
+        _check_encryption_headers(request)
         for name, value in request.headers.items():
             if value not in _USUAL_VALUES.get(name, () if name.startswith(_UNSUPPORTED_HEADERS) else (value,)):
                 raise not_implemented(f"this use of the header {name}")
@@ -212,6 +219,18 @@ class Table:
                 return one
         asked = f" with {', '.join(name[:40] for name in list(request.query)[:5])}" if request.query else ""
         raise not_implemented(f"{request.method} of {'an' if request.key else 'a'} {level.name.lower()}{asked}")
+
+
+def _check_encryption_headers(request: Request) -> None:
+    """Raise `InvalidArgument` if a request asks for server-side encryption in a way that Amazon refuses too."""
+    if not (algorithm := request.headers.get("x-amz-server-side-encryption")):
+        return
+    if request.method in _READING:
+        raise S3Error("InvalidArgument", "The header x-amz-server-side-encryption is only for storing an object.")
+    if algorithm != ENCRYPTION and not algorithm.startswith("aws:"):
+        raise S3Error("InvalidArgument", f"This server-side encryption is unknown. Use {ENCRYPTION}.")
+    if algorithm == ENCRYPTION and any(name in request.headers for name in _OTHER_KEY_HEADERS):
+        raise S3Error("InvalidArgument", f"Encryption with {ENCRYPTION} uses the server's keys, and no others.")
 
 
 def _can_be_ignored(parameter: str, method: str) -> bool:
