@@ -103,3 +103,9 @@ def test_the_health_check_of_the_container_uses_no_proxy():
         with subprocess.Popen([sys.executable, *words], env={"HTTP_PROXY": f"http://{place}"}) as check:
             server.handle_request()
     assert (check.returncode, asked) == (0, ["/healthz"])
+
+
+def test_the_image_has_the_s3_server_and_exposes_its_port():
+    recipe = (PACKAGES / "container/Containerfile").read_text()
+    assert "s3" in re.search(r"^ARG EXTRAS=(.*)$", recipe, re.MULTILINE)[1].split(",")
+    assert "4750" in re.search(r"^EXPOSE (.*)$", recipe, re.MULTILINE)[1].split()
