@@ -36,7 +36,7 @@ def haproxy(folder, hosts, authorities):
     changes = {"/etc/haproxy/capsa": str(folder), "bind :443": "bind 127.0.0.1:8443", "/dev/log": "stderr"}
     for number, (host, authority) in enumerate(zip(hosts, authorities, strict=True), 1):
         shutil.copy(authority, folder / f"store{number}.pem")
-        changes[f"192.0.2.{number}:4750"] = host.s3.removeprefix("https://")
+        changes[f"store{number}:4750"] = host.s3.removeprefix("https://")
     text = CONFIGURATION.read_text()
     for old, new in changes.items():
         assert old in text
