@@ -19,6 +19,8 @@ KEY_NAME: Final = "capsa.key_name"
 """The ASGI scope entry in which an application names the access key that has authenticated a request."""
 LOGGED_PATH: Final = "capsa.logged_path"
 """The ASGI scope entry in which an application gives the path to log. The owner's HTTP requests have none."""
+ERROR_CODE: Final = "capsa.error_code"
+"""The ASGI scope entry with the code of an S3 error, such as `InvalidAccessKeyId`."""
 _PATH_LENGTH_MAX: Final = 2048
 
 ACCESS_LOGGER: Final = logging.getLogger("capsa-access")
@@ -39,6 +41,7 @@ def log_request(scope: Scope, *, frontend: str, operation: str, status: str, sen
         "operation": operation,
         "path": path and without_secrets(path[:_PATH_LENGTH_MAX]),
         "status": status,
+        "error": scope.get(ERROR_CODE),
         "sent": sent,
         "seconds": round(seconds, 4),
     }

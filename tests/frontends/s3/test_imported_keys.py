@@ -51,11 +51,25 @@ def test_a_key_file_from_windows_is_read_like_a_clean_one(program, bucket, tmp_p
 
 
 @pytest.mark.parametrize(
-    "text", ["app:topsecret", "app\ntopsecret\nmore", "top/secret\napplication", "app\ntopsec", "CAPSXAPP\ntopsecret"]
+    "text",
+    [
+        "app:topsecret",
+        "app\ntopsecret\nmore",
+        "top/secret\napplication",
+        "app\ntopsec",
+        "CAPSXAPP\ntopsecret",
+        'app\n"topsecret"',
+    ],
 )
 def test_a_malformed_key_is_refused_without_being_quoted(program, text):
     outcome = run(program.home, "access", "add", "bad", "--all-folders", "--import", "-", stdin=text.encode())
     assert outcome.code == 2 and not re.search("top.?sec", str(outcome))
+
+
+@pytest.mark.parametrize("folder", ["media,invoices", "media/*", "Media"])
+def test_a_typing_error_in_a_folder_is_refused_before_it_uses_up_the_id(program, folder):
+    outcome = run(program.home, "access", "add", "typo", "--folder", folder, "--import", "-", stdin=b"typo\ntopsecret")
+    assert outcome.code == 2 and "its own --folder" in str(outcome)
 
 
 @pytest.mark.safety
@@ -116,6 +130,7 @@ def test_webdav_and_http_show_several_folders_and_every_request_is_logged_withou
         ("http", None, None, "401"),
         ("http", "old", "/api/v1/files", "200"),
     ]
+    assert [one["error"] for one in lines if one["error"]] == ["AccessDenied"]
     assert text.isascii() and "Signature" not in text and app.key["secret"] not in text
     assert (lines[3]["operation"], lines[3]["sent"], lines[3]["client"]) == ("GetObject", 1, "127.0.0.1")
     used = {one["id"]: one["last_used"] for one in run_well(home, "access", "list").documents}

@@ -303,6 +303,8 @@ def _parse_credentials(text: str, *, shared: bool) -> tuple[str, str]:
     if len(secret) not in _IMPORTED_SECRET_LENGTHS or not secret.isprintable():
         lengths = f"{min(_IMPORTED_SECRET_LENGTHS)} to {max(_IMPORTED_SECRET_LENGTHS)}"
         raise UsageError(f"The secret of an imported key must have {lengths} printable characters.", layout)
+    if secret[0] == secret[-1] and secret[0] in "'\"":
+        raise UsageError("The secret of the key to import is in quotation marks.", "Write it without them.")
     if identifier.startswith(reserved := LOCAL_ID_PREFIX if shared else SHARED_ID_PREFIX):
         raise UsageError(
             f"An id that begins with {reserved} belongs to a {'local' if shared else 'shared'} key.",

@@ -18,7 +18,7 @@ from capsa.core.access import DeniedError, Right
 from capsa.core.files.exact_names import path_of_name
 from capsa.core.files.names import SEPARATOR
 from capsa.core.public.policy import Policy
-from capsa.errors import ChangedError, UnreachableError
+from capsa.errors import ChangedError, NoSpaceError, UnreachableError
 
 
 class PublicPrefix(Struct, frozen=True):
@@ -58,7 +58,10 @@ async def set_policy(view: ObjectView, policy: Policy) -> None:
         if await contents.current(path) is None:
             raise ChangedError(f"The bucket {policy.bucket} was removed meanwhile.", "Try again.")
 
-    await record_policy(view.sight.files.recorder, path, policy, check)
+    try:
+        await record_policy(view.sight.files.recorder, path, policy, check)
+    except NoHolderError as error:
+        raise error.for_path(f"the new policy of {policy.bucket}") from None
 
 
 async def remove_policy(view: ObjectView, bucket: str) -> None:
@@ -78,6 +81,8 @@ async def remove_policy(view: ObjectView, bucket: str) -> None:
                 f"{bucket} is private on this computer, but no other computer or target has accepted the change.",
                 "Repeat the request when one can be reached.",
             ) from None
+        except NoSpaceError as error:
+            raise NoSpaceError(f"The policy of {bucket} is still in force. {error.message}", error.advice) from None
 
 
 async def _check_may_change(view: ObjectView, bucket: str, right: Right) -> str:

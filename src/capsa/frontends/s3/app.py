@@ -25,7 +25,7 @@ from capsa.core.access import DeniedError
 from capsa.core.catalog.labels import CorsRule
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
-from capsa.frontends.access_log import KEY_NAME, LOGGED_PATH
+from capsa.frontends.access_log import ERROR_CODE, KEY_NAME, LOGGED_PATH
 from capsa.frontends.http.joined_writes import joining_writes
 from capsa.frontends.http.readiness import READINESS_PATH, readiness_response
 from capsa.frontends.http.serving import answer
@@ -93,12 +93,11 @@ class S3App:
         try:
             response = await self._answer(request := Request(scope, receive, self._hosts), now, further)
         except CapsaError as error:
-            response = _refusal(error, number)
+            response = _refusal(error, number, scope)
         except Exception as error:  # noqa: BLE001 - a failed request must not stop the node
             _log.error("a request of S3 failed", exc_info=error)
-            response = _refusal(
-                S3Error("InternalError", "Something went wrong in the node. Its log says what."), number
-            )
+            failure = S3Error("InternalError", "Something went wrong in the node. Its log says what.")
+            response = _refusal(failure, number, scope)
         headers = response.headers | further
         headers["date"], headers["x-amz-request-id"] = self._date_at(now), number
         if response.pieces is None and response.status not in (204, 304):
@@ -209,8 +208,9 @@ def _is_readiness_check(scope: Scope, hosts: Collection[str]) -> bool:
     return "authorization" not in headers and not bucket_in_host(headers.get("host", ""), hosts)
 
 
-def _refusal(error: CapsaError, number: str) -> Response:
+def _refusal(error: CapsaError, number: str, scope: Scope) -> Response:
     refusal = as_s3_error(error)
+    scope[ERROR_CODE] = refusal.code
     if refusal.code == "InternalError":
         _log.warning("a request of S3 failed: %s", error.message)
     headers = {"content-type": "application/xml", **refusal.headers}

@@ -73,7 +73,9 @@ def as_s3_error(error: CapsaError) -> S3Error:
         return error
     code = next((code for kind, code in _CODES if isinstance(error, kind)), "InternalError")
     if isinstance(error, errors.LockedError):
-        return S3Error(code, f"{error.message} Its owner runs 'capsa unlock', or 'capsa unlock --unattended'.")
+        return S3Error(
+            code, f"{error.message} The owner of this node runs 'capsa unlock', or 'capsa unlock --unattended'."
+        )
     return S3Error(code, error.message if code == "InvalidRequest" else f"{error.message} {error.hint}".strip())
 
 

@@ -33,7 +33,7 @@ from capsa.api.view.shared_keys import Spread, add_shared_key, describe_unconfir
 from capsa.core.access import AccessKey, KeyFacts, Right, parse_rights
 from capsa.core.text.quantities import show_seconds
 from capsa.core.text.times import show_deadline, show_moment
-from capsa.errors import CapsaError, LockedError, NotFoundError
+from capsa.errors import CapsaError, LockedError, NotFoundError, UsageError
 from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.inputs import read_text
@@ -165,6 +165,8 @@ async def _add(home: DataDirectory, options: Namespace, screen: Screen) -> None:
         entropy=SystemEntropy(),
     )
     is_imported = options.key_file is not None
+    if is_imported:
+        _check_buckets(key)
     async with connect_command(options, keys=key.is_shared or is_imported, members=key.is_shared) as connection:
         if key.is_shared:
             added = await add_shared_key(connection, key)
@@ -179,6 +181,16 @@ async def _add(home: DataDirectory, options: Namespace, screen: Screen) -> None:
         screen.note("Programs are refused while your keys are locked: see 'capsa unlock --unattended'.")
     for warning in warnings:
         screen.warn(safe_line(warning))
+
+
+def _check_buckets(key: AccessKey) -> None:
+    """Refuse the usual typing errors in the folders of an imported key, whose id could not be imported again."""
+    for folder in key.folders:
+        if "*" in folder or not is_bucket_name(folder.partition("/")[0]):
+            raise UsageError(
+                f"{folder} is neither the name of a bucket nor a folder in one.",
+                "Give each bucket or folder its own --folder, without a wildcard.",
+            )
 
 
 async def _unlocked_if_possible(connection: CommandContext) -> CommandContext:

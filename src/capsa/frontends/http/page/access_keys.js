@@ -17,7 +17,7 @@ export function describeKey({ can, folders, expires, shared, last_used: lastUsed
 
 export function describePublic({ read, list }) {
   const actions = [read && "download", list && "list"].filter(Boolean).join(" and ");
-  return `Everybody can ${actions} the files whose names begin like this, through S3 and without a key.`;
+  return `Everybody can ${actions} the files whose names begin like this, through S3 and without a key. To end that, delete the bucket's policy with an S3 client.`;
 }
 
 export async function makeKey() {
