@@ -36,7 +36,8 @@ def photos(tmp_path):
 def save_key(root, name="phone", folder="photos/phone", expires=None):
     """Save a key that was made in 2001, without any check."""
     rights = frozenset({Right.ADD})
-    AccessKeys(root).add(new_access_key(name, folder, rights, expires=expires, now=1e9, entropy=SystemEntropy()))
+    folders = folder and [folder]
+    AccessKeys(root).add(new_access_key(name, folders, rights, expires=expires, now=1e9, entropy=SystemEntropy()))
 
 
 def test_a_key_for_writing_into_a_backup_is_refused(home, photos):

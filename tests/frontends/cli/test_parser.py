@@ -149,8 +149,8 @@ def test_the_word_schedule_leads_to_the_option_of_backup(tmp_path, words):
 @pytest.mark.parametrize(
     ("words", "option"),
     [
-        ("access add app --folder one --folder two", "--folder"),
-        ("access --folder one add app --folder=two", "--folder"),
+        ("access add app --all-folders --can read --can add", "--can"),
+        ("access --can read add app --all-folders --can=add", "--can"),
         ("--home one ls --home two", "--home"),
         ("--home one bin --home one list --home two", "--home"),
         ("get x -o one --output two", "--output"),

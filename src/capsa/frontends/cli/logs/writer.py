@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import os
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -15,6 +14,7 @@ from queue import Empty, Full, Queue
 from threading import Thread
 from typing import Final, TextIO
 
+from capsa.platform.files import open_file
 from capsa.platform.privacy import give_to_folder_owner
 from capsa.suppression import log_suppressed
 
@@ -125,7 +125,7 @@ class LogFileHandler(RotatingFileHandler):
         That user's node could not start if the log belonged to root.
         """
         path = Path(self.baseFilename)
-        with suppress(FileExistsError), open(path, "xb", opener=partial(os.open, mode=self.permissions)) as created:
+        with suppress(FileExistsError), open(path, "xb", opener=partial(open_file, mode=self.permissions)) as created:
             give_to_folder_owner(created.fileno(), path.parent)
         return super()._open()
 
