@@ -39,3 +39,9 @@ def test_every_invariant_holds_in_fresh_lives(fresh_seed: int) -> None:
     failed = [result for result in run_seeds(seeds, jobs=1, workload=SNAPSHOTS) if result.invariant]
     command = "PYTHONPATH=src .venv/bin/python -m capsa.testing.world --workload snapshots --replay"
     assert not failed, "\n".join(f"{format_result(result)}\n  {command} {result.seed}" for result in failed)
+
+
+@pytest.mark.full
+def test_a_release_that_waits_for_the_count_of_another_devices_copies_happens_in_the_end() -> None:
+    [result] = run_seeds([3929929], jobs=1, workload=SNAPSHOTS)
+    assert not result.invariant, format_result(result)

@@ -25,6 +25,8 @@ from capsa.testing.world.world import World
 
 _LOOK_SECONDS: Final = 1.0
 _AGREEING_SECONDS: Final = 180.0
+_RECOUNT_SECONDS: Final = 300.0
+"""How long a device may take to count the copies of the other devices' data again."""
 _TRIES: Final = 5
 
 
@@ -87,7 +89,7 @@ class SnapshotsSimulation:
             if names is not None and found != names:
                 violated(Invariant.AGREED, f"{home} has other snapshots than {self._plan.devices[0]}")
             names = found
-        await self._cluster.grid.run(self._plan.devices[0], self._leaks)
+        await self._check_no_leaks()
         if not await until(lambda: not self._describe_shortage(), within=_AGREEING_SECONDS * 5, every=5.0):
             violated(Invariant.REPLICATED, self._describe_shortage())
 
@@ -108,19 +110,29 @@ class SnapshotsSimulation:
     async def _snapshots(self, client: SimulatedClient) -> list[StoredSnapshot]:
         return await read_snapshots(client.link, await client.files.catalog.contents())
 
-    async def _leaks(self, client: SimulatedClient) -> None:
+    async def _check_no_leaks(self) -> None:
         """Check that no claims remain for forgotten or unfinished snapshots."""
+        count_leaks = partial(self._cluster.grid.run, self._plan.devices[0], self._count_leaks)
+        if not await count_leaks():
+            return
+        # A release waits until the device has counted the copies of what replaces the claim, which may be another's.
+        await asyncio.sleep(_RECOUNT_SECONDS)
+        for home in self._plan.devices:
+            await self._actions.clean_up(home)
+        if leaks := await count_leaks():
+            violated(Invariant.REPLICATED, f"{leaks} claims of forgotten snapshots were never released")
+
+    async def _count_leaks(self, client: SimulatedClient) -> int:
         cluster = self._cluster
         if cluster.restored:
             # A node that lost its state may not know what it had claimed.
-            return
+            return 0
         live = set[bytes]()
         for one in await self._snapshots(client):
             live |= (await read_listing(client, one))[1]
         batches = cluster.promises.batches
         claimed = {promise.claim for promise in cluster.promises.claimed() if promise.claim[:8] in batches}
-        if lost := claimed - live:
-            violated(Invariant.REPLICATED, f"{len(lost)} claims of forgotten snapshots were never released")
+        return len(claimed - live)
 
     def _describe_shortage(self) -> str:
         """Describe a block that lacks copies, if any does."""
