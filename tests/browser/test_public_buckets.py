@@ -15,6 +15,8 @@ from PIL import Image
 from playwright.sync_api import expect
 
 from capsa.frontends.cli.demo.processes import run_well
+from tests.browser.conftest import log_in
+from tests.frontends.http.conftest import Site
 from tests.frontends.s3.conftest import MIB, Program, far_from_aws, up
 from tests.node.network import noise
 
@@ -30,13 +32,23 @@ def _far_from_aws():
 
 
 @pytest.fixture(scope="module")
-def program(tmp_path_factory):
+def home(tmp_path_factory):
     home = tmp_path_factory.mktemp("public") / "ann"
     run_well(home, "init", "--name", "Ann", "--copies", "0", "--no-passphrase")
-    key = run_well(home, "access", "add", "site", "--all-folders", "--can", "read,add,public").last
+    return home
+
+
+@pytest.fixture(scope="module")
+def node(home):
     with up(home) as node:
-        yield Program(home, node.s3, key=key)
+        yield node
     assert "Traceback" not in node.log.read_text()
+
+
+@pytest.fixture(scope="module")
+def program(home, node):
+    key = run_well(home, "access", "add", "site", "--all-folders", "--can", "read,add,public").last
+    return Program(home, node.s3, key=key)
 
 
 @pytest.fixture
@@ -127,3 +139,11 @@ def test_a_public_page_is_shown_without_running_its_script(program, bucket, page
     bucket.put("public/index.html", PAGE_WITH_SCRIPT.encode(), ContentType="text/html")
     page.goto(f"{program.url}/{bucket.name}/public/index.html")
     assert page.inner_text("p") == "as stored"
+
+
+def test_the_settings_of_the_web_ui_show_what_is_public_and_when_a_key_was_used(home, node, bucket, page):
+    log_in(page, Site(home, node.http), "#/settings/")
+    expect(page.get_by_role("listitem").filter(has_text=f"{bucket.name}/public/")).to_contain_text(
+        "Everybody can download"
+    )
+    expect(page.get_by_text("make objects public in all folders")).to_contain_text("last used here")
