@@ -464,8 +464,8 @@ async def test_no_older_day_is_resumed_while_a_member_that_is_off_may_have_the_l
         away = (await connection.contents()).roots[connection.home.node].id
     gather = Fetcher.gather
 
-    async def gather_unless_away(fetcher, blocks):
-        missing, lost = await gather(fetcher, blocks)
+    async def gather_unless_away(fetcher, blocks, *claims):
+        missing, lost = await gather(fetcher, blocks, *claims)
         return ([*missing, away], False) if away in blocks else (missing, lost)
 
     with monkeypatch.context() as patch:
