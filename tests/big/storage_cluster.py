@@ -7,6 +7,7 @@ import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from http.client import HTTPException, HTTPSConnection
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 from unittest import mock
@@ -33,10 +34,15 @@ class StorageCluster:
         self._stack = stack
         self._machines = {name: street.server(name, {}) for name in NAMES}
         self._addresses = street.addresses
-        self._balancer = stack.enter_context(closing(Haproxy(folder / "haproxy", street.names_file)))
+        self._names_file = street.names_file
         self.hosts: dict[str, Host] = {}
         """The hosts that belong to the cluster now."""
         self.record = Record()
+
+    @cached_property
+    def _balancer(self) -> Haproxy:
+        """Return the load balancer. It is made only when needed, because the gate runs without HAProxy."""
+        return self._stack.enter_context(closing(Haproxy(self._folder / "haproxy", self._names_file)))
 
     def found(self, settings: str, *, release: Mapping[str, str] | None = None, disk_size: int = 0) -> None:
         """Set up three hosts with these lines in capsa.toml. `release` is the environment of an earlier capsa."""
