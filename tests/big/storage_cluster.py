@@ -6,8 +6,8 @@ import os
 import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
-from http.client import HTTPException, HTTPSConnection
 from functools import cached_property
+from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Any, Final
 from unittest import mock
