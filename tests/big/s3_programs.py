@@ -34,7 +34,7 @@ def obtain(package: Package) -> Path:
 
 
 def environment(home: Path, **variables: str) -> dict[str, str]:
-    """Return the environment for a client, without the settings of whoever runs the tests."""
+    """Return the environment for a client, without the settings of the user who runs the tests."""
     return {"PATH": os.environ["PATH"], "HOME": str(home), "LANG": "C.UTF-8", **OFFLINE, **variables}
 
 

@@ -238,7 +238,7 @@ def test_the_host_of_a_lost_volume_stays_down_until_it_is_replaced(cluster, secr
     assert_readable(cluster, secrets, "store1", "store3")
 
 
-def test_no_loss_of_volumes_founds_a_second_network(cluster, secrets):
+def test_a_start_after_the_loss_of_some_volumes_creates_no_second_network(cluster, secrets):
     cluster.type(START)
     store(cluster, secrets)
     survivor = identities(cluster)["store3"]

@@ -32,7 +32,7 @@ def test_vectors():
     assert read_key(OWNER, ENTRY.key, [ENTRY]) == SharedKey(KEY, is_removed=False)
 
 
-def test_an_imported_key_with_several_folders_is_frozen():
+def test_the_encoding_of_an_imported_key_with_several_folders_matches_its_vector():
     key, nonce = key_of(**VECTORS["imported"]["key"]), bytes.fromhex(VECTORS["nonce"])
     entry = read_entry(bytes.fromhex(VECTORS["imported"]["entry"]))
     assert write_key(OWNER, key, nonce, entry.dot, entry.lamport) == entry

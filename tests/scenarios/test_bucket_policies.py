@@ -7,6 +7,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
+from capsa.api.backup.overlaps import keep_private
 from capsa.api.view.public import remove_policy, set_policy
 from capsa.api.view.top_folders import change_rules
 from capsa.client.bucket_policies import read_policies
@@ -68,5 +69,26 @@ def test_a_removal_that_no_other_computer_has_takes_effect_here_but_is_not_ackno
         await asyncio.sleep(60)
         await street.run("ann", withdraw_alone)
         assert await street.run("ann", policies) == []
+
+    in_street(tmp_path, main)
+
+
+@pytest.mark.safety
+def test_a_backup_that_an_offline_computer_began_in_a_public_bucket_is_private_without_a_snapshot(tmp_path):
+    async def begin_backup(program):
+        await keep_private(program.connection, "b/home", is_first=True)
+
+    async def main(street):
+        await street.add_computer("laptop")
+        street.world.network.partition(["ann", "bob"], ["laptop", "cat"])
+        await asyncio.sleep(60)
+        await street.run("laptop", begin_backup)
+        await street.run("ann", publish)
+        assert await street.run("ann", policies) == [POLICY]
+        street.world.network.heal()
+        await asyncio.sleep(300)
+        for name in ("ann", "laptop"):
+            [policy] = await street.run(name, policies)
+            assert not policy.allows_get("home/diary")
 
     in_street(tmp_path, main)

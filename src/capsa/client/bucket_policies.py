@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.reserved_folders import check_folder_readable
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
+from capsa.client.snapshots.first_backups import add_end_note, read_begun_backups
 from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor
 from capsa.core.public.notes import FOLDER, newest_note, read_policy, write_policy
@@ -14,7 +15,10 @@ from capsa.core.public.policy import Policy
 
 
 async def read_policies(contents: CurrentContents, bucket_path: str | None = None) -> list[Policy]:
-    """Return the policies that are in force, sorted by bucket; or only that of the bucket with the given path."""
+    """Return the policies that are in force, sorted by bucket; or only that of the bucket with the given path.
+
+    Each lacks the prefixes that cover a begun backup: a computer that did not know the policy may have begun one there.
+    """
     paths = PathRange.under(FOLDER) if bucket_path is None else PathRange.only(FOLDER + bucket_path)
     cursor, policies = UnionCursor(contents.roots.values(), paths), []
     while (found := await contents.drive(cursor.next_entries())) is not None:
@@ -22,7 +26,8 @@ async def read_policies(contents: CurrentContents, bucket_path: str | None = Non
         if (note := newest_note(entries)) is not None:
             bucket = await contents.look_up(path.removeprefix(FOLDER))
             if (policy := read_policy(note, bucket)) is not None:
-                policies.append(policy)
+                backups = await read_begun_backups(contents, bucket.path)
+                policies.append(policy.without_folders(backup.folder for backup in backups))
     return policies
 
 
@@ -34,10 +39,16 @@ async def check_policies_readable(contents: CurrentContents) -> None:
 async def record_policy(
     recorder: Recorder, bucket_path: str, policy: Policy, check: Callable[[CurrentContents], Awaitable[None]]
 ) -> None:
-    """Commit a bucket's new policy. `check` gets the locked catalog, and may raise an error to refuse the policy."""
+    """Commit a bucket's new policy. `check` gets the locked catalog, and may raise an error to refuse the policy.
+
+    It must do so unless every begun backup that the policy covers has been removed. Those backups are ended.
+    """
 
     async def add(transaction: CatalogTransaction) -> None:
         await check(transaction.before)
+        for backup in await read_begun_backups(transaction.before, bucket_path):
+            if policy.prefixes_covering(backup.folder):
+                add_end_note(transaction, backup)
         # Notes stay for ever, and many applications set the same policy whenever they start.
         if await read_policies(transaction.before, bucket_path) != [policy]:
             transaction.entries.append(write_policy(bucket_path, policy, transaction.next_dot, transaction.lamport))

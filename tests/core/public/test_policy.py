@@ -101,4 +101,4 @@ def test_a_malformed_document_is_refused(text, reason):
 )
 def test_a_prefix_is_withheld_if_it_covers_any_object_of_a_backup(folder, is_reached):
     policy = parse_policy("site", download_policy("site", "img", listable=True))
-    assert policy.sparing([folder]).prefixes == (set() if is_reached else {"img"})
+    assert policy.without_folders([folder]).prefixes == (set() if is_reached else {"img"})

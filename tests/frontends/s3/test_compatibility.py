@@ -29,7 +29,7 @@ def test_unknown_parameters_are_ignored_only_where_they_cannot_change_the_result
     assert statuses == [200, 403, 403, 403]
 
 
-def test_no_subresource_of_amazons_model_is_answered_with_an_object_or_a_listing(program, bucket):
+def test_a_get_with_any_s3_subresource_never_returns_the_plain_object_or_listing(program, bucket):
     bucket.put("k", b"content")
     model = botocore.session.get_session().get_service_model("s3")
     queries = {model.operation_model(name).http["requestUri"].partition("?")[2] for name in model.operation_names}

@@ -264,15 +264,21 @@ def test_the_files_of_an_interrupted_first_backup_cannot_become_public_until_the
     async def fail(*_, **__):
         raise NoSpaceError("The disk is full.")
 
-    (tmp_path / "diary").write_text("private")
+    for name in ("diary", "letter"):
+        (tmp_path / name).write_text("private")
     monkeypatch.setattr(RunSnapshot, "make", fail)
     assert run(publisher.home, "backup", str(tmp_path), "--as", f"{site.name}/home").code
     with refused("AccessDenied"):
         publish(site)
     publish(site, "img/")
-    assert site.names(Prefix="home/") == ["home/diary"]
+    assert site.names(Prefix="home/") == ["home/diary", "home/letter"]
+    run_well(publisher.home, "rm", f"{site.name}/home/letter")
+    with refused("AccessDenied"):
+        publish(site)
     run_well(publisher.home, "rm", "-r", f"{site.name}/home")
+    site.put("home/diary", b"for everybody")
     publish(site)
+    assert publisher.send("GET", f"/{site.name}/home/diary").body == b"for everybody"
 
 
 @pytest.mark.safety
@@ -338,3 +344,8 @@ def test_a_policy_holds_on_all_servers_and_one_that_is_cut_off_serves_nothing(tm
             host.node.stop()
         refusals = [without_request_id(programs[0].send("GET", f"/{name}/img/logo")) for name in (site.name, "missing")]
         assert refusals[0] == refusals[1] and refusals[0][0] == 503 and b"store" not in refusals[0][2]
+
+
+def test_a_quiet_list_warns_that_it_lacks_the_public_objects_while_the_keys_are_locked(tmp_path):
+    capsa.create_home(home := tmp_path / "ann", name="Ann", passphrase="correct horse")
+    assert "Public objects, if you have any, were not looked at" in str(run(home, "access", "list", "--quiet"))

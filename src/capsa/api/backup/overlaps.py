@@ -106,7 +106,7 @@ async def check_backup_folder(connection: CommandContext, folder: str) -> list[s
 async def _check_not_public(contents: CurrentContents, folder: str) -> None:
     """Raise `RefusedError` if a bucket's policy would let everybody read or list a part of a backup's stored folder."""
     for policy in await read_policies(contents, folder.partition(SEPARATOR)[0]):
-        if prefixes := policy.prefixes_reaching(folder):
+        if prefixes := policy.prefixes_covering(folder):
             raise RefusedError(
                 f"{folder} cannot be a backup, because a bucket policy makes {policy.bucket}/{min(prefixes)} public.",
                 "Back it up under another name, or first delete the bucket's policy with an S3 client.",

@@ -223,5 +223,8 @@ def _without_reasons(message: str = "This host cannot check shared access keys n
 
 
 def _with_secret(keys: Iterable[AccessKey], secret: bytes) -> AccessKey | None:
-    """Return the key with this secret. An imported secret never counts without its id, as it may be weak or reused."""
+    """Return the key whose secret is a bearer token, or None.
+
+    Imported keys are left out, because their secrets may be easy to guess, or be the same for several keys.
+    """
     return next((key for key in keys if not key.is_imported and hmac.compare_digest(key.secret.encode(), secret)), None)

@@ -124,10 +124,10 @@ class ObjectView:
     async def public_policy(self, bucket: str) -> Policy | None:
         """Return what a bucket's policy allows now, or None if it has none. This checks no permissions.
 
-        A prefix that covers a backup is withheld: a computer that did not know the policy yet may have begun one there.
+        A prefix that covers a backed-up folder is withheld, even if that backup is only scheduled so far.
         """
         policy = await self.sight.policy_of(bucket)
-        return None if policy is None else policy.sparing(await self.guard.backed_up.find(self.sight))
+        return None if policy is None else policy.without_folders(await self.guard.backed_up.find(self.sight))
 
     async def layers(self, name: str, right: Right = Right.READ, *, recent: bool = False) -> list[HistoryItem]:
         """Return an object's versions and delete markers, newest first, if the access key has the given right.

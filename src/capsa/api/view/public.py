@@ -9,10 +9,10 @@ from capsa.api.snapshots.listing import find_backed_up
 from capsa.api.view.guard import CatalogContext
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.top_folders import give_top_folder_an_entry
-from capsa.client.bucket_policies import read_policies, record_policy, record_policy_removal
+from capsa.client.bucket_policies import check_policies_readable, read_policies, record_policy, record_policy_removal
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.commit.holders import NoHolderError
-from capsa.client.snapshots.first_backups import find_begun_backups
+from capsa.client.snapshots.first_backups import read_begun_backups, was_removed
 from capsa.client.upgrades import check_hosts_upgraded
 from capsa.core.access import DeniedError, Right
 from capsa.core.files.exact_names import path_of_name
@@ -33,12 +33,16 @@ class PublicPrefix(Struct, frozen=True):
 
 
 async def list_public_prefixes(connection: CommandContext) -> list[PublicPrefix]:
-    """Return what the policies of all buckets make public, sorted by name. This needs the unlocked keys."""
-    policies = await read_policies(await connection.contents())
+    """Return what the policies of all buckets make public, sorted by name. This needs the unlocked keys.
+
+    Raises `IncompleteError` if a policy may be in an unreadable part of the catalog.
+    """
+    policies = await read_policies(contents := await connection.contents())
+    await check_policies_readable(contents)
     backups = await find_backed_up(connection) if policies else ()
     return [
         PublicPrefix(f"{policy.bucket}{SEPARATOR}{prefix}", policy.allows_get(prefix), policy.allows_list(prefix))
-        for policy in (one.sparing(backups) for one in policies)
+        for policy in (one.without_folders(backups) for one in policies)
         for prefix in sorted(policy.prefixes)
     ]
 
@@ -97,12 +101,13 @@ async def _check_may_change(view: ObjectView, bucket: str, right: Right) -> str:
 async def _check_spares_backups(view: ObjectView, sight: CatalogContext, policy: Policy) -> None:
     sight.contents.check_whole("Nothing can be made public now")
     for folder in sorted(await view.guard.backed_up.find(sight)):
-        if policy.prefixes_reaching(folder):
+        if policy.prefixes_covering(folder):
             raise DeniedError(
                 f"{folder} is backed up by capsa, so it cannot become public.", "Copy the files to another folder."
             )
-    async for folder in find_begun_backups(sight.contents, policy.prefixes_reaching):
-        raise DeniedError(
-            f"capsa has begun to back up {folder}, so it cannot become public.",
-            "Use another folder, or remove the files of that backup.",
-        )
+    for backup in await read_begun_backups(sight.contents, path_of_name(policy.bucket)):
+        if policy.prefixes_covering(backup.folder) and not await was_removed(sight.contents, backup):
+            raise DeniedError(
+                f"capsa has begun to back up {backup.folder}, so it cannot become public.",
+                "Use another folder, or remove all files of that backup.",
+            )

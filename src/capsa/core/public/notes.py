@@ -48,9 +48,9 @@ def read_policy(note: Note, bucket: PathView) -> Policy | None:
 
 
 def _has_existed_since(bucket: PathView, lamport: int) -> bool:
-    """Whether a bucket has had an entry without a break, from the given Lamport time until now.
+    """Whether a bucket existed at the given Lamport time, and has never been removed, moved or hidden since.
 
-    A change of its settings removes one entry and adds the next in the same commit, which is no break. The commits are
+    A change of its settings removes one entry and adds the next in the same commit, and does not count. Commits are
     compared rather than the Lamport times, because a restored entry gets the time of the original.
     """
     if bucket.current is None or bucket.current.kind is not Kind.FOLDER:

@@ -61,15 +61,18 @@ class Policy(Struct, frozen=True):
         """Whether everybody may list the objects whose keys begin with a prefix."""
         return prefix.startswith(tuple(self.listable))
 
-    def prefixes_reaching(self, folder: str) -> frozenset[str]:
+    def prefixes_covering(self, folder: str) -> frozenset[str]:
         """Return the public prefixes that cover any object in a stored folder."""
         inside = (name_of_path(folder) or folder) + SEPARATOR
         starts = {prefix: f"{self.bucket}{SEPARATOR}{prefix}" for prefix in self.prefixes}
         return frozenset(one for one, start in starts.items() if start.startswith(inside) or inside.startswith(start))
 
-    def sparing(self, folders: Iterable[str]) -> Policy:
-        """Return the policy without the prefixes that cover any object in the given stored folders."""
-        withheld = {prefix for folder in folders for prefix in self.prefixes_reaching(folder)}
+    def without_folders(self, folders: Iterable[str]) -> Policy:
+        """Return a narrower policy that makes nothing in the given stored folders public.
+
+        Each prefix that overlaps one of the folders is dropped as a whole.
+        """
+        withheld = {prefix for folder in folders for prefix in self.prefixes_covering(folder)}
         return replace(self, readable=self.readable - withheld, listable=self.listable - withheld)
 
 

@@ -1,4 +1,4 @@
-"""Operations on buckets: list, make and remove them, set their versioning, and report their fixed settings."""
+"""Operations on buckets: list, make and remove them, set their versioning, and report their encryption and tags."""
 
 from __future__ import annotations
 

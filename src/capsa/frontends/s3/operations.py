@@ -32,7 +32,7 @@ _AMAZONS_SUBRESOURCES: Final = (
 )
 _MINIOS_SUBRESOURCES: Final = "events lambdaArn replication-check replication-metrics replication-reset-status"
 _SUBRESOURCES: Final = frozenset((*_AMAZONS_SUBRESOURCES.split(), *_MINIOS_SUBRESOURCES.split()))
-"""The query parameters that select an operation. If one were ignored, the answer would be that of another."""
+"""The query parameters that select an operation. Ignoring `?torrent`, say, would return the object itself."""
 _UNSUPPORTED_HEADERS: Final = (
     "x-amz-copy-source-server-side-encryption",
     "x-amz-grant-",
@@ -202,7 +202,7 @@ class Table:
             self._parameters |= one.parameters
 
     def is_meaningless(self, parameter: str, method: str) -> bool:
-        """Whether a query parameter has no effect on any request with this method."""
+        """Whether every operation with this HTTP method ignores a query parameter, which so needs no signature."""
         return parameter not in self._parameters and _can_be_ignored(parameter, method)
 
     def find(self, request: Request) -> Operation:

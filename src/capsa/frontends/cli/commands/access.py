@@ -15,12 +15,12 @@ folders), `can[], created, expires, longest_lock` (in seconds), `shared` and `la
 from __future__ import annotations
 
 from argparse import SUPPRESS, ArgumentParser, Namespace
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 from urllib.parse import quote
 
-from msgspec import Struct
 from msgspec.structs import asdict
 
 from capsa.api.home.connection import CommandContext, connect_home
@@ -28,7 +28,7 @@ from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unattended import can_open_unattended, open_unattended
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
-from capsa.api.view.public import PublicPrefix, list_public_prefixes
+from capsa.api.view.public import list_public_prefixes
 from capsa.api.view.shared_keys import Spread, add_shared_key, describe_unconfirmed, list_shared_keys, remove_shared_key
 from capsa.core.access import AccessKey, KeyFacts, Right, parse_rights
 from capsa.core.text.quantities import show_seconds
@@ -79,16 +79,6 @@ EXAMPLES: Final = (
     ("capsa access remove restic", "revoke an access key; the files that it stored are kept"),
 )
 _S3_IS_OFF: Final = "S3 is off: run 'capsa stop', then 'capsa up --s3 127.0.0.1:4750'. For WebDAV, it is --dav."
-
-
-class _InCatalog(Struct, frozen=True):
-    """The access that the catalog grants."""
-
-    keys: tuple[AccessKey, ...] = ()
-    """The shared access keys."""
-    public: tuple[PublicPrefix, ...] = ()
-    is_read: bool = False
-    """Whether the catalog could be read."""
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -201,9 +191,11 @@ async def _unlocked_if_possible(connection: CommandContext) -> CommandContext:
 
 async def _remove(home: DataDirectory, options: Namespace, screen: Screen) -> Exit:
     keys = AccessKeys(home.root)
-    shared = (await _read_catalog(home, screen)).keys if keys.has_name(options.name) else ()
+    shared = None
+    if keys.has_name(options.name):
+        shared = await _read_catalog(home, screen, "Shared access keys", list_shared_keys)
     try:
-        removal = Spread(keys.remove(options.name, shared), unconfirmed=())
+        removal = Spread(keys.remove(options.name, shared or ()), unconfirmed=())
     except NotFoundError:
         removal = await _remove_shared(options)
     screen.document({**_as_json(removal.key), "unconfirmed": removal.unconfirmed})
@@ -227,8 +219,8 @@ async def _remove_shared(options: Namespace) -> Spread:
 
 async def _list(home: DataDirectory, screen: Screen) -> None:
     keys, now = AccessKeys(home.root), SystemClock().now()
-    in_catalog = await _read_catalog(home, screen)
-    for key in (found := [*keys.all(), *in_catalog.keys]):
+    shared = await _read_catalog(home, screen, "Shared access keys", list_shared_keys)
+    for key in (found := [*keys.all(), *(shared or ())]):
         last_use = keys.last_use(key)
         screen.document(asdict(KeyFacts.of(key, last_use)))
         use = f"last used here about {show_moment(last_use)}" if last_use else "no use recorded here"
@@ -237,27 +229,27 @@ async def _list(home: DataDirectory, screen: Screen) -> None:
             screen.warn(
                 f"The removal of {key.name} was lost with a host, so other hosts may accept it. Remove it again."
             )
-    for prefix in in_catalog.public:
+    for prefix in await _read_catalog(home, screen, "Public objects", list_public_prefixes) or ():
         screen.document(asdict(prefix))
         actions = " and ".join(
             word for word, is_allowed in (("read", prefix.read), ("list", prefix.list)) if is_allowed
         )
         screen.result(safe_line(f"public  Everybody can {actions} {prefix.public}* through S3."))
     if not found:
-        kind = "access keys" if in_catalog.is_read else "local access keys"
+        kind = "local access keys" if shared is None else "access keys"
         screen.note(f"There are no {kind}. 'capsa access add' creates one.")
 
 
-async def _read_catalog(home: DataDirectory, screen: Screen) -> _InCatalog:
-    """Return the shared access keys and the public prefixes, or say why not. This asks for no passphrase."""
+async def _read_catalog[T](
+    home: DataDirectory, screen: Screen, what: str, read: Callable[[CommandContext], Awaitable[list[T]]]
+) -> list[T] | None:
+    """Return what a function reads from the catalog, or None after a warning. This asks for no passphrase."""
     try:
         async with connect_home(home.root, on_silent=report_unresponsive_node) as connection:
-            unlocked = replace(connection, opened=await open_unattended(connection))
-            keys, public = await list_shared_keys(unlocked), await list_public_prefixes(unlocked)
-            return _InCatalog(tuple(keys), tuple(public), is_read=True)
+            return await read(replace(connection, opened=await open_unattended(connection)))
     except CapsaError as error:
-        screen.note(f"Shared access keys and public objects, if you have any, were not looked at. {error.message}")
-        return _InCatalog()
+        screen.warn(f"{what}, if you have any, were not looked at. {error.message}")
+        return None
 
 
 def _show_imported(home: DataDirectory, key: AccessKey, screen: Screen) -> None:

@@ -37,6 +37,7 @@ export async function show(_place, main) {
     return h("div", { class: "column" }, h("h1", {}, title), space(now, copies), line(now, router), automaticPause(now), alerts(now), computer(now),
       group("Access keys", keys.map((key) => row(key.name, describeKey(key), act("Remove …", () => removeKey(key), { look: "plain", "aria-label": `Remove … ${key.name}` }))),
         row("A new key", "Lets another program, such as restic or a file manager, use a folder.", act("Make a key …", makeKey))),
+      prefixes === null && group("Public files", row("Not known now", "capsa cannot look up what is public while your keys are locked, or a part of your catalog is unreadable.")),
       prefixes?.length > 0 && group("Public files", prefixes.map((prefix) => row(prefix.public, describePublic(prefix)))));
   });
 }
