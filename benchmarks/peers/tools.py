@@ -7,7 +7,6 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -58,8 +57,8 @@ class Package:
 
 
 def from_pypi(requirement: str, folder: Path) -> None:
-    """Install into a virtual environment."""
-    _finish(sys.executable, "-m", "venv", folder)
+    """Install into an environment with an older Python, because some libraries of Tahoe-LAFS have no newer wheels."""
+    from_conda_forge("python=3.12", folder)
     _finish(folder / "bin" / "pip", "--quiet", "--disable-pip-version-check", "install", requirement)
 
 
