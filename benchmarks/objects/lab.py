@@ -1,4 +1,4 @@
-"""The four nodes of `capsa cluster start`, which all keep a copy. Two of them serve S3."""
+"""The four nodes of `capsa cluster start`, as servers with a quorum that all keep a copy. Two of them serve S3."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any
 from benchmarks.peers.daemons import free_ports
 from benchmarks.processes import HERE, Home, Node, Place, run
 from benchmarks.s3_servers.systems import System
-from benchmarks.storage_cluster import make_bucket, s3_of
+from benchmarks.storage_cluster import SERVER_SETTINGS, make_bucket, s3_of
 
 _SERVING = ("1", "3")
 """The names of the nodes that serve S3. Both belong to one owner."""
@@ -38,11 +38,12 @@ class Lab:
         self._run_cluster_command("stop", *names)
 
     def serve_s3(self, name: str) -> System:
-        """Restart two nodes with an S3 server, and create the bucket."""
-        self.stop(*_SERVING)
+        """Restart all nodes as servers, two of them with S3, and create the bucket."""
+        self.stop()
+        for node in self.nodes:
+            self._add_settings(node.home.name, SERVER_SETTINGS)
         for node_name, port in zip(_SERVING, free_ports(len(_SERVING)), strict=True):
-            settings = self._folder / node_name / "capsa.toml"
-            settings.write_text(f's3 = "127.0.0.1:{port}"\n{settings.read_text()}')
+            self._add_settings(node_name, f's3 = "127.0.0.1:{port}"\n')
         self.start()
         endpoints = [s3_of(node) for node in self.nodes if node.home.name in _SERVING]
         asyncio.run(make_bucket(endpoints[0]))
@@ -56,6 +57,10 @@ class Lab:
         """Run `python_client.py` for the first node, with the Python of that node's capsa, and return its lines."""
         words = (self._python, "-P", _PYTHON_CLIENT, self._folder / _SERVING[0], *arguments)
         return run([str(word) for word in words]).lines
+
+    def _add_settings(self, name: str, lines: str) -> None:
+        settings = self._folder / name / "capsa.toml"
+        settings.write_text(lines + settings.read_text())
 
     def _run_cluster_command(self, *arguments: str) -> dict[str, Any]:
         program = self._place.program or (sys.executable, "-P", "-m", "capsa")
