@@ -55,8 +55,9 @@ def _print_report(table: Table, goals: Sequence[Goal]) -> None:
 def main() -> None:
     options = _parse_arguments()
     shared = {"scale": options.scale, "tools": options.tools, "before": options.before}
+    columns = options.only or (files.COLUMNS_WITH_BEFORE if options.before else files.COLUMNS)
     sections = {
-        "files": (partial(files.measure, columns=options.only or files.COLUMNS), files.INPUTS, files.GOALS),
+        "files": (partial(files.measure, columns=columns), files.INPUTS, files.GOALS),
         "backups": (backups.measure, backups.INPUTS, backups.GOALS),
     }
     with telling_failures():

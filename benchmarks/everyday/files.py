@@ -31,6 +31,8 @@ from capsa.api.web.endpoint import read_token, saved_address
 
 INPUTS = (SMALL, LARGE, FOLDER)
 COLUMNS = (COMMAND, "Python", "fsspec", "S3", "WebDAV", "HTTP", BEFORE, "SeaweedFS", "Garage")
+COLUMNS_WITH_BEFORE = ("S3", BEFORE, "SeaweedFS", "Garage")
+"""The columns that compare two versions fairly. The other interfaces would fill the catalog of only one of them."""
 GOALS = (
     Goal(Cell("store", FOLDER, "fsspec"), Cell("store", FOLDER, COMMAND), 4),
     Goal(Cell("fetch", FOLDER, "fsspec"), Cell("fetch", FOLDER, COMMAND), 4),
