@@ -174,7 +174,7 @@ def test_the_figures_of_the_readme_are_those_of_the_tables() -> None:
 
     put, get = 3, 5
     expected = [
-        [figures_of("capsa")[put], figures_of("Syncthing")[put]],
+        [figures_of("capsa")[put], figures_of("SeaweedFS")[put]],
         [figures_of("capsa")[get], figures_of("SeaweedFS")[get]],
         figures_of("`PUT`, 16 clients"),
         figures_of("100 photos, first backup")[:2],
