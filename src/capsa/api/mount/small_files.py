@@ -33,7 +33,7 @@ class FollowingFiles(Struct, frozen=True):
     """The files that follow an opened file in the catalog, also in other folders."""
 
     versions: Callable[[int], Awaitable[dict[str, VersionEntry]]]
-    """Reads the given number of following catalog entries, and returns their regular files by path in the mount."""
+    """Reads the next N catalog entries after the opened file, and returns the regular files, keyed by mount path."""
     open_all: Callable[[Mapping[str, VersionEntry]], Awaitable[dict[str, Opened]]]
     """Opens some of these files together, and leaves out those that fail."""
 

@@ -106,7 +106,7 @@ class ObjectView:
         self._looked_at = loop_time()
 
     async def refresh_after_upload(self) -> None:
-        """Reload the catalog after an upload, unless it was loaded less than `_MOMENT_SECONDS` ago."""
+        """Reload the catalog after an upload, unless the upload was so quick that the loaded one is still current."""
         if loop_time() - self._looked_at >= _MOMENT_SECONDS:
             await self.refresh()
 
